@@ -162,6 +162,21 @@ fn role_that_cannot_patch_deletes_the_pod_and_says_so() {
 }
 
 #[test]
+fn kill_without_an_agent_passes_only_what_sigterm_cannot_decide() {
+    let Some(members) = deploy() else { return };
+    let run = |kill: &str, options: &str| {
+        let fault = format!("{{at: 3s, for: 1s, inject: {{kill: {kill}}}}}");
+        write_scenario(&members, &fault, "{availability: {at_least: 30%}}");
+        let options = format!("--set target.kubernetes.agent_image=null {options}");
+        members.home.run_command(members.as_admin(&format!("run s.yaml {options}")))
+    };
+    run("{nodes: web-1, replace: false}", "").expect(2, &["shuts down gracefully", "agent_image"]);
+    run("{nodes: web-1}", "").expect(0, &["gentle-kill"]);
+    run("{nodes: db-0}", "").expect(3, &["db-0 got SIGTERM", "accept: [gentle-kill]"]);
+    run("{nodes: db-0}", "--set accept=[gentle-kill]").expect(0, &["gentle-kill, accepted"]);
+}
+
+#[test]
 fn replacement_that_keeps_crashing_fails_the_drill() {
     let Some(members) = deploy() else { return };
     // Only new pods read the ConfigMap.

@@ -1,4 +1,5 @@
-//! Finds the operators of the nodes by owners and roles. No test here injects a fault.
+//! Finds the operators of the nodes by owners and roles, and the pods and the login of a custom resource. No test here
+//! injects a fault.
 
 use firedrill_testkit::lab::{Members, cluster, web_server};
 
@@ -65,4 +66,46 @@ fn operator_in_the_lost_zone_is_named_with_its_group() {
         .run(&format!("new first.yaml --from {}/daemonset/db", members.namespace))
         .expect(0, &[]);
     assert!(members.home.read("first.yaml").contains(&format!("# {group}")));
+}
+
+#[test]
+fn new_takes_a_custom_resource_and_the_login_of_its_application() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else { return };
+    cluster.load_busybox();
+    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: app},
+        stringData: {host: db, username: me, dbname: rooms, password: not-in-any-file}}\n";
+    let variables = "envFrom: [{prefix: DB_, secretRef: {name: app}}]";
+    let owner = "{apiVersion: db.example/v1, kind: Database, name: chat, uid: '1'}";
+    let db = web_server("StatefulSet", "db", "", "").replace("8080", "5432").replacen(
+        "metadata: {name: db}",
+        &format!("metadata: {{name: db, ownerReferences: [{owner}]}}"),
+        1,
+    );
+    let api = web_server("Deployment", "api", "", variables);
+    let members = cluster.system(&format!("{secret}{api}{db}"), "statefulsets/db");
+    members.await_ready("deployments/api");
+
+    let new = |object: &str| {
+        let sources = format!("-n {} --from deployment/api --from {object}", members.namespace);
+        members.run(&format!("new drills/ {sources}"))
+    };
+    new("databases.db.example/other").expect(2, &["or database.db.example/chat"]);
+    new("databases.db.example/chat").expect(0, &["4 drills", "--agent-image"]);
+    let base = members.home.read("drills/base.yaml");
+    let client = "{postgres: {user: me, database: rooms, password: {kubernetes: app/password}}}";
+    assert!(base.contains("db: {statefulset: db}") && base.contains(client), "{base}");
+    assert!(!base.contains("not-in-any-file"), "{base}");
+
+    // The printed role may read that Secret, and no other.
+    let account = members.account("drills/api-replaced.yaml").unwrap();
+    let plan = |password: &str| {
+        let mut command = members.as_admin("plan drills/api-replaced.yaml --set");
+        command.arg(format!("groups.db.client.postgres.password={{kubernetes: {password}}}"));
+        command.env("KUBECONFIG", &account);
+        members.home.run_command(command)
+    };
+    plan("app/password").expect(0, &["get secrets"]);
+    plan("app/pasword").expect(2, &["its keys are dbname, host, password, username"]);
+    plan("other/password").expect(2, &["Secret other", "forbidden"]);
+    plan("default/app/password").expect(2, &["none of the target's namespaces"]);
 }

@@ -168,12 +168,10 @@ mod long {
         let home = &members.home;
         let label = "pod-security.kubernetes.io/enforce=privileged --overwrite";
         members.kubectl(&format!("label namespace {} {label}", members.namespace));
-        let new = format!("new drills/ --from deployment/web -n {}", members.namespace);
+        let options = format!("-n {} --agent-image {}", members.namespace, members.cluster.image);
+        let new = format!("new drills/ --from deployment/web {options}");
         home.run_command(members.as_admin(&new)).expect(0, &[]);
-        let agent = format!("agent_image: '{}' #", members.cluster.image);
-        let base = home.read("drills/base.yaml").replace("# agent_image:", &agent);
-        home.write("drills/base.yaml", &base);
-        for drill in ["web-replaced", "starts-in-any-order", "with-agent/zone-is-lost"] {
+        for drill in ["web-replaced", "starts-in-any-order", "zone-is-lost"] {
             members.run(&format!("run drills/{drill}.yaml --yes")).expect(0, &[]);
         }
 

@@ -88,6 +88,21 @@ fn switchover_needs_evidence() {
 }
 
 #[test]
+fn switchover_includes_a_late_restart_of_the_old_leader() {
+    // As an operator does, it acts only some time after the step.
+    let operator = "(sleep 7; touch down; kill $(cat db1.pid); sleep 1; rm down; echo db2 >leader)";
+    let step = format!("{{run: [sh, -c, 'setsid sh -c \"$0\" >/dev/null 2>&1 &', '{operator}']}}");
+    let fault =
+        format!("{{at: 2s, inject: {{switchover: {{moves: db/leader, steps: [{step}]}}}}}}");
+    let Some(home) = home_with(&fault, "groups: {db: {leader: {command: [cat, leader]}}}") else {
+        return;
+    };
+    home.write("leader", "db1");
+    let output = home.run("run s.yaml").expect(0, &["db1 ended as intended", ", later "]);
+    assert!(!output.out.contains("after the heal"), "{}", output.out);
+}
+
+#[test]
 fn outage_during_a_slow_command_counts_but_its_preparation_does_not() {
     for (script, code) in
         [("touch down; sleep 8; rm down", 1), ("sleep 8; touch down; sleep 1; rm down", 0)]

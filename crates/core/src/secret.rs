@@ -64,6 +64,8 @@ pub enum Reference {
     /// `SERVICE/VARIABLE` or `SERVICE/--OPTION`: where a service of the target's `compose` has the secret, in its
     /// environment or in its command.
     Compose(String),
+    /// `SECRET/KEY` or `NAMESPACE/SECRET/KEY`: a key of a Secret in a namespace of the target `kubernetes`.
+    Kubernetes(String),
 }
 
 impl fmt::Display for Reference {
@@ -72,6 +74,7 @@ impl fmt::Display for Reference {
             Reference::Env(name) => write!(f, "{{env: {name}}}"),
             Reference::File(path) => write!(f, "{{file: {path}}}"),
             Reference::Compose(setting) => write!(f, "{{compose: {setting}}}"),
+            Reference::Kubernetes(key) => write!(f, "{{kubernetes: {key}}}"),
         }
     }
 }
@@ -159,11 +162,16 @@ impl<'de> Visitor<'de> for SecretVisitor {
             Reference::Env(name) => ("the name of an environment variable", name),
             Reference::File(path) => ("the path of a file", path),
             Reference::Compose(setting) => ("SERVICE/VARIABLE or SERVICE/--OPTION", setting),
+            Reference::Kubernetes(key) => ("SECRET/KEY or NAMESPACE/SECRET/KEY", key),
         };
         let is_malformed = match reference {
             Reference::Env(_) => text.contains(['=', '\0']),
             Reference::File(_) => false,
             Reference::Compose(_) => !text.contains('/'),
+            Reference::Kubernetes(_) => {
+                let parts = text.split('/');
+                !(2..=3).contains(&parts.clone().count()) || parts.clone().any(str::is_empty)
+            }
         };
         if text.is_empty() || is_malformed {
             Err(serde::de::Error::custom(format!("expected {expected}, found `{text}`")))
@@ -181,8 +189,9 @@ impl JsonSchema for Secret {
         let reference = generator.subschema_for::<Reference>();
         schemars::json_schema!({
             "description": "a text, or better where it is: {env: NAME}, an environment variable, \
-                {file: PATH}, a file, from the scenario's folder, or {compose: SERVICE/VARIABLE}, \
-                a variable of a service in the Compose file",
+                {file: PATH}, a file, from the scenario's folder, {compose: SERVICE/VARIABLE}, \
+                a variable of a service in the Compose file, or {kubernetes: SECRET/KEY}, a key of \
+                a Secret in the cluster",
             "anyOf": [{ "type": "string" }, reference],
         })
     }

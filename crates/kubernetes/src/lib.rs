@@ -158,7 +158,9 @@ fn needs_services(condition: &Condition) -> bool {
 
 /// Whether a condition needs an agent among the node's processes.
 fn needs_process_agent(condition: &Condition) -> bool {
+    // Without an agent, the kubelet gives a pod that stays down its whole grace period.
     matches!(condition.life, Life::Crashed | Life::Paused)
+        || condition.stays_down
         || !process_faults(condition).is_healthy()
 }
 

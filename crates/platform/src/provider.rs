@@ -195,9 +195,9 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn sharing(&self) -> Option<&dyn Sharing> {
         None
     }
-    /// The value of the reference `{compose: SETTING}`.
-    fn compose_setting(&self, _setting: &str) -> Result<String, Refused> {
-        Err(Refused::for_want("the target has no Compose file", "write {env: NAME} instead"))
+    /// The value of its own kind of reference: `{compose: NAME}` or `{kubernetes: NAME}`.
+    fn secret(&self, _name: &str) -> Result<String, Refused> {
+        Err(Refused::for_want("the target has no secrets", "write {env: NAME} instead"))
     }
     /// The files that describe the system, in addition to the scenario.
     fn files(&self) -> Vec<PathBuf> {

@@ -31,6 +31,8 @@ pub struct Restore {
 pub enum What {
     /// Uncordon a Kubernetes node if it was not cordoned before, and remove the taints that the run added.
     Machine(String),
+    /// Do the same for the Kubernetes nodes that have joined a zone during its loss.
+    LostZones,
     /// Give a pod that the run keeps down its images back.
     Pod(String),
     /// Give a pod the CPU limit and request back that its annotation records.
@@ -57,6 +59,7 @@ impl std::fmt::Display for What {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         match self {
             What::Machine(name) => write!(f, "cordon or taints of Kubernetes node {name}"),
+            What::LostZones => write!(f, "taints of Kubernetes nodes that joined a lost zone"),
             What::Pod(name) => write!(f, "stopped pod {name}"),
             What::CpuLimit(name) => write!(f, "lowered CPU limit of pod {name}"),
             What::Replicas { kind, name } => write!(f, "scaled {} {name}", kind.name()),
@@ -170,6 +173,11 @@ impl Restore {
             What::Machine(name) => format!(
                 "{kubectl} uncordon {name} if its annotation firedrill.held says \"closed\", and \
                  remove the taints that this annotation lists"
+            ),
+            What::LostZones => format!(
+                "{kubectl} get nodes --selector firedrill.run, and remove the taints that their \
+                 annotation firedrill.held lists for the run {}",
+                self.run
             ),
             What::Pod(name) => format!(
                 "{kubectl} --namespace {namespace} edit pod {name}, and remove {DOWN_SUFFIX} from \

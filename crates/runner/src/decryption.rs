@@ -85,8 +85,10 @@ impl Signer<'_> {
 
     fn read(&self, files: &TestAuthority) -> Result<Authority, Cause> {
         let key = read_key(files, self.folder)?;
-        let (Reference::File(source) | Reference::Env(source) | Reference::Compose(source)) =
-            files.key.reference();
+        let (Reference::File(source)
+        | Reference::Env(source)
+        | Reference::Compose(source)
+        | Reference::Kubernetes(source)) = files.key.reference();
         Ok(Authority::read(&files.cert, &key, &PathBuf::from(source))?)
     }
 }

@@ -473,6 +473,8 @@ pub(crate) enum SecretError {
     Unreadable { path: PathBuf, source: io::Error },
     #[error("{0} needs a target with `compose`, and is only for what connects to its services")]
     NoCompose(String),
+    #[error("{0} needs the target `kubernetes`, and is only for what connects to its pods")]
+    NoCluster(String),
     #[error("{0} was removed from this copy of the scenario")]
     Redacted(String),
     #[error("{0} had a secret, which was removed from this copy of the scenario")]
@@ -487,7 +489,9 @@ impl SecretError {
             SecretError::Unreadable { .. } => {
                 "paths are relative to the folder of the file that contains them".into()
             }
-            SecretError::NoCompose(_) => "write {env: NAME} or {file: PATH} instead".into(),
+            SecretError::NoCompose(_) | SecretError::NoCluster(_) => {
+                "write {env: NAME} or {file: PATH} instead".into()
+            }
             SecretError::Redacted(path) => {
                 format!("give it with --set '{path}={{env: NAME}}', or write that here")
             }

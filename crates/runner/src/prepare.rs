@@ -136,7 +136,7 @@ fn accept(
 ) -> Result<Prepared, InvalidScenario> {
     let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
     secrets::resolve(&mut prepared.scenario, file)?;
-    secrets::resolve_from_compose(&mut prepared).map_err(invalid)?;
+    secrets::resolve_from_target(&mut prepared).map_err(invalid)?;
     decryption::prepare(&mut prepared, file).map_err(invalid)?;
     if missing_program(&prepared).is_none() {
         check_programs(&mut prepared.scenario, is_preview).map_err(invalid)?;

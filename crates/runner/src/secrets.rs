@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{InvalidScenario, SecretError};
-use firedrill_core::secret::{REDACTED, Reference, Secret};
+use firedrill_core::secret::{REDACTED, Reference, Secret, url};
 use firedrill_platform::Refused;
 use firedrill_platform::provider::Prepared;
 use firedrill_scenario::fault::Place;
 use firedrill_scenario::{Diagnostic, EnvValue, NotifySpec, Scenario, Sources, Target};
 
-/// Reads the secrets that the scenario's drill needs, except those in its Compose file. On failure, reports every
+/// Reads the secrets that the scenario's drill needs, except those that its target has. On failure, reports every
 /// missing secret with its line.
 pub fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenario> {
     let sources = scenario.sources.clone();
@@ -18,11 +18,14 @@ pub fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenar
     let mut errors: Vec<(Place, String, Option<String>)> = vec![];
     let at = |place, error: SecretError| (place, error.to_string(), Some(error.help()));
     let has_compose = matches!(&scenario.target.value, Target::Docker(it) if it.compose.is_some());
+    let has_cluster = matches!(&scenario.target.value, Target::Kubernetes(_));
     for field in scenario.secrets() {
-        let Some(reference) = field.secret.reference() else { continue };
-        if has_compose && matches!(reference, Reference::Compose(_)) {
-            continue;
-        }
+        let reference = match field.secret.reference() {
+            None => continue,
+            Some(Reference::Compose(_)) if has_compose => continue,
+            Some(Reference::Kubernetes(_)) if has_cluster => continue,
+            Some(reference) => reference,
+        };
         match read(reference, sources.config_folder(field.place).unwrap_or(scenario_folder)) {
             Ok(value) => {
                 field.secret.resolve(value);
@@ -84,6 +87,7 @@ pub(crate) fn read(reference: &Reference, folder: &Path) -> Result<String, Secre
             Ok(line.unwrap_or(&text).to_string())
         }
         Reference::Compose(_) => Err(SecretError::NoCompose(reference.to_string())),
+        Reference::Kubernetes(_) => Err(SecretError::NoCluster(reference.to_string())),
     }
 }
 
@@ -109,14 +113,25 @@ fn redacted(scenario: &mut Scenario) -> Vec<(String, Place)> {
     found
 }
 
-/// Reads the secrets that the scenario's Compose file has.
-pub(crate) fn resolve_from_compose(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+/// Reads the secrets that the scenario's Compose file or its cluster has.
+pub(crate) fn resolve_from_target(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
     let sources = prepared.scenario.sources.clone();
     let mut errors = vec![];
     for field in prepared.scenario.secrets() {
-        let Some(Reference::Compose(setting)) = field.secret.reference() else { continue };
-        match prepared.platform.compose_setting(setting) {
-            Ok(value) => field.secret.resolve(value),
+        let Some(Reference::Compose(name) | Reference::Kubernetes(name)) = field.secret.reference()
+        else {
+            continue;
+        };
+        match prepared.platform.secret(name) {
+            Ok(value) => {
+                // An application may have its password only as a part of the database's URL.
+                let login = url::login(&value).filter(|_| field.path.ends_with(".password"));
+                field.secret.resolve(login.map_or(value, |(_, password)| password));
+                if let Err(why) = field.validate() {
+                    let message = format!("{} {why}", field.secret);
+                    errors.push(sources.diagnose(field.place, message, None));
+                }
+            }
             Err(Refused { why, help }) => errors.push(sources.diagnose(field.place, why, help)),
         }
     }

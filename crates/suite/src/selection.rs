@@ -20,7 +20,9 @@ use firedrill_runner::{
     source_folder,
 };
 use firedrill_scenario::{Outline, name_hint};
-use firedrill_starter::draft::AGENT_FOLDER;
+
+/// The subfolder in which the stored suites of 0.1.5 have their drills that need an agent.
+const AGENT_FOLDER: &str = "with-agent";
 
 /// Which scenarios to take.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,7 +53,7 @@ pub struct Selected {
 pub enum LeftOut {
     /// It lacks the chosen environment.
     NoEnvironment,
-    /// It is in the subfolder that `new` writes for drills with an agent, and has no image for it.
+    /// It is in the subfolder for drills with an agent, and has no image for it.
     NoAgentImage,
 }
 
@@ -248,7 +250,7 @@ impl Candidate {
     }
 }
 
-/// Whether `new` has written this subfolder into one of the named folders.
+/// Whether this is the subfolder for drills with an agent of one of the named folders.
 fn is_agent_folder(folder: &Path, paths: &[PathBuf]) -> bool {
     paths.iter().any(|path| path.join(AGENT_FOLDER) == folder)
 }

@@ -479,7 +479,7 @@ pub struct NewArgs {
     #[arg(long, value_enum, default_value = "local")]
     pub target: TargetKind,
     /// Write a scenario for your own system: a Compose file, or [NAMESPACE/]KIND/NAME of a deployment, statefulset,
-    /// daemonset or service; may be repeated
+    /// daemonset, service or an operator's resource, such as clusters.postgresql.cnpg.io/pg; may be repeated
     #[arg(long, value_name = "SOURCE", conflicts_with = "target")]
     pub from: Vec<PathBuf>,
     /// Add the missing drills and members to the suite in the folder, and name its obsolete parts
@@ -497,6 +497,9 @@ pub struct NewArgs {
     /// The namespace of the sources that name none [default: default]
     #[arg(short, long, requires = "from")]
     pub namespace: Option<String>,
+    /// Add the drills that need an agent in the pods, from this image of `firedrill image`
+    #[arg(long, value_name = "IMAGE", requires = "from")]
+    pub agent_image: Option<String>,
 }
 
 /// The client program that `new` writes.

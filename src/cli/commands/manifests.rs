@@ -248,6 +248,7 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
         }
         let name = match field.secret.reference() {
             Some(Reference::Env(name)) => name.clone(),
+            Some(Reference::Kubernetes(_)) => continue, // the drill's role lets it read that Secret
             Some(_) => unused(&variable(&field.path), &keys),
             None if clear.iter().any(|clear| clear.place == field.place) => {
                 unused(&variable(&field.path), &keys)

@@ -9,7 +9,6 @@ use super::new_update;
 use crate::cli::args::NewArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError};
-use firedrill_platform::restore_kubernetes::Kind;
 use firedrill_starter::draft::{Component, Draft, Form, Origin};
 
 pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
@@ -23,7 +22,7 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     let existing = if args.update { Some(new_update::read(&args.file, &file)?) } else { None };
     let objects: Vec<_> = args.from.iter().filter_map(|source| object(source)).collect();
     let (origin, components) = match (objects.len(), &args.namespace) {
-        (0, None) => from_compose(&args.from, &file, form)?,
+        (0, None) if args.agent_image.is_none() => from_compose(&args.from, &file, form)?,
         (count, namespace) if count == args.from.len() => {
             let named = objects.iter().map(|(namespace, ..)| namespace.clone());
             let first = named
@@ -31,11 +30,13 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
                 .collect::<Option<Vec<_>>>()
                 .and_then(|all| all.into_iter().next());
             let namespace = namespace.clone().or(first).unwrap_or_else(|| "default".into());
-            (Origin::Namespace(namespace.clone()), from_cluster(namespace, &objects)?)
+            let components = from_cluster(namespace.clone(), &objects)?;
+            (Origin::Cluster { namespace, agent_image: args.agent_image.clone() }, components)
         }
         _ => {
-            let expected = "either Compose files, or objects such as deployment/NAME and \
-                            NAMESPACE/statefulset/NAME";
+            let expected = "either Compose files, or objects such as deployment/NAME, \
+                            NAMESPACE/service/NAME and clusters.postgresql.cnpg.io/NAME; only \
+                            objects take --namespace and --agent-image";
             return Err(UsageError::Expected(expected).into());
         }
     };
@@ -51,31 +52,25 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     write_draft(&file, &draft)
 }
 
-/// An object of a cluster: its namespace if it is named, its kind (`None`: a Service), and its name.
-type Object = (Option<String>, Option<Kind>, String);
+/// An object of a cluster: its namespace if it is named, its kind, and its name.
+type Object = (Option<String>, String, String);
 
 /// Parses `deployment/web` as kubectl does, also after a namespace and a slash. An existing file has priority.
 fn object(source: &Path) -> Option<Object> {
-    if source.is_file() {
+    let extensions = ["yaml", "yml", "json"];
+    let has_extension = source.extension().is_some_and(|own| extensions.iter().any(|e| own == *e));
+    if source.is_file() || has_extension {
         return None;
     }
     let parts: Vec<_> = source.to_str()?.split('/').collect();
-    let (namespace, kind, name) = match parts[..] {
-        [kind, name] => (None, kind, name),
-        [namespace, kind, name] if !["", ".", ".."].contains(&namespace) => {
-            (Some(namespace.into()), kind, name)
-        }
-        _ => return None,
-    };
-    let kind = match kind.to_lowercase().trim_end_matches(".apps") {
-        "deployment" | "deployments" | "deploy" => Some(Kind::Deployment),
-        "statefulset" | "statefulsets" | "sts" => Some(Kind::StatefulSet),
-        "daemonset" | "daemonsets" | "ds" => Some(Kind::DaemonSet),
-        "service" | "services" | "svc" => None,
-        _ => return None,
-    };
-    let is_file = name.is_empty() || name.ends_with(".yaml") || name.ends_with(".yml");
-    (!is_file).then(|| (namespace, kind, name.into()))
+    if parts.iter().any(|part| ["", ".", ".."].contains(part)) {
+        return None;
+    }
+    match parts[..] {
+        [kind, name] => Some((None, kind.into(), name.into())),
+        [namespace, kind, name] => Some((Some(namespace.into()), kind.into(), name.into())),
+        _ => None,
+    }
 }
 
 /// Reads the components of Compose files. The origin names the files relative to the folder of `scenario`.

@@ -274,8 +274,8 @@ mod long {
         let Some(cluster) = lab() else { return };
         let drilled = observe_drill(cluster, 50, "datacenter-loss: {zone: dc1, how: dark}");
         let members = deploy_observed(cluster);
-        let real = observe(&members, 50, || cluster.node("kill", "1"));
-        cluster.node("start", "1");
+        let real = observe(&members, 50, || cluster.power_off("1"));
+        cluster.power_on("1");
         cluster.kubectl("wait --for=condition=Ready node/n1 --timeout=120s");
         assert!(
             real[&("web", "last error")] > 8.0 && real[&("db", "last error")] > 45.0,

@@ -1,5 +1,7 @@
 //! Tests that cordon or break Kubernetes nodes. Like every test in a module of this name, each has a cluster to itself.
 
+mod cloudnative_pg;
+mod controllers;
 mod machines;
 mod node_faults;
 mod outage;

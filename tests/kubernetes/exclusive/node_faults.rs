@@ -51,7 +51,7 @@ fn is_cordoned(members: &Members, kube_node: &str) -> bool {
 fn is_in_lost_zone(members: &Members, kube_node: &str) -> bool {
     assert!(!is_cordoned(members, kube_node));
     let taints = members.cluster.get(&format!("nodes/{kube_node}"))["spec"]["taints"].to_string();
-    taints.contains("firedrill.zone-lost")
+    taints.contains(firedrill_testkit::lab::LOST_ZONE_TAINT)
 }
 
 #[test]

@@ -151,12 +151,12 @@ mod long {
         };
         assert!(is_served(60), "the application does not work before the loss");
         let number = machine.trim_start_matches('n');
-        app.cluster.node("kill", number);
+        app.cluster.power_off(number);
         let killed_at = Instant::now();
         thread::sleep(Duration::from_secs(4));
         let survives = is_served(60);
         println!("served again: {survives}, after {:?}", killed_at.elapsed());
-        app.cluster.node("start", number);
+        app.cluster.power_on(number);
         app.cluster.kubectl(&format!("wait --for=condition=Ready node/{machine} --timeout=120s"));
         survives
     }

@@ -23,6 +23,12 @@ pub fn credentials(text: &str) -> Option<Range<usize>> {
     Some(begin..begin + length)
 }
 
+/// Returns the user and the password of a URL that has both, decoded.
+pub fn login(url: &str) -> Option<(String, String)> {
+    let (user, password) = url[credentials(url)?].split_once(':')?;
+    Some((decoded(user), decoded(password)))
+}
+
 /// Returns the positions of the credentials and tokens in the URLs of a text, including those that are redacted.
 pub fn secrets(text: &str, tokens: Tokens) -> Vec<Range<usize>> {
     let mut found = vec![];

@@ -301,11 +301,20 @@ pub struct RunCheck {
     pub is_default: bool,
     /// Why it must not run, such as a program of unknown origin. It is then inconclusive.
     pub refusal: Option<String>,
+    /// Whether it may pass although a kill began with SIGTERM.
+    pub accepts_gentle_kill: bool,
 }
 
 impl From<Spec> for RunCheck {
     fn from(spec: Spec) -> RunCheck {
-        RunCheck { scope: spec.scope(), spec, line: None, is_default: false, refusal: None }
+        RunCheck {
+            scope: spec.scope(),
+            spec,
+            line: None,
+            is_default: false,
+            refusal: None,
+            accepts_gentle_kill: false,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod build;
 pub(crate) mod checks;
 mod defaults;
 pub mod early_end;
+mod gentle_kills;
 pub(crate) mod injection;
 pub(crate) mod judge;
 #[cfg(test)]

@@ -300,6 +300,27 @@ fn member_of_a_group_with_a_leader_needs_no_load_after_a_fault() {
 }
 
 #[test]
+fn old_primary_needs_no_load_if_it_follows_the_new_one() {
+    let returned = |replication: u64| {
+        let mut run = run(&[], &[]);
+        run.traffic.faults.clear();
+        run.groups.clear();
+        run.changes[0].state = Some(NodeState::Down);
+        run.header.workload.client = "postgres".into();
+        run.nodes.push(leads("n1"));
+        run.operations.iter_mut().for_each(|operation| operation.node = None);
+        let flows = |second| match second {
+            ..3 => sample(second, &[(route("clients", "n1"), 100), (route("n2", "n1"), 100)]),
+            _ => sample(second, &[(route("clients", "n2"), 100), (route("n1", "n2"), replication)]),
+        };
+        run.traffic.samples = (0..10).map(flows).collect();
+        run
+    };
+    assert_eq!(outcome(&returned(100)), "");
+    assert_outcome(&returned(0), "unused-node", "n1 got little or none");
+}
+
+#[test]
 fn link_is_not_idle_if_operations_failed_during_its_fault() {
     let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
     assert_outcome(&run, "idle-link", "");

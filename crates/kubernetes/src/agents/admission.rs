@@ -127,7 +127,7 @@ mod tests {
         assert!(refused.why.ends_with(pod_security), "{refused:?}");
         let help = refused.help.unwrap();
         assert!(help.contains("namespace db pod-security.kubernetes.io/enforce"), "{help}");
-        assert!(help.contains("need no agent: kill without `silent`, stop, restart"), "{help}");
+        assert!(help.contains("kill without `silent` and `replace: false`, stop,"), "{help}");
         assert!(help.contains("datacenter-loss with `how: kill` or `how: nodes`"), "{help}");
         let other = refusal("admission webhook \"x\" denied the request", "db").help.unwrap();
         assert!(!other.contains("Pod Security") && other.contains("admission"), "{other}");

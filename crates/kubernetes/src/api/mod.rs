@@ -8,3 +8,4 @@ pub(crate) mod connection;
 pub(crate) mod kubeconfig;
 pub(crate) mod login;
 pub(crate) mod request_timeout;
+pub(crate) mod secrets;

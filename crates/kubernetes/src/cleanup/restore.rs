@@ -69,6 +69,13 @@ pub(crate) async fn revert(
             let changed = machines::set(&api, name, run, &healthy, |_| ()).await?;
             Ok(changed.then(|| format!("gave Kubernetes node {name} back")))
         }
+        What::LostZones => {
+            let opened = machines::open_lost_zones(&cluster.machines(), run).await?;
+            if opened.is_empty() {
+                return Ok(None);
+            }
+            Ok(Some(format!("opened the lost zone at {}", opened.join(", "))))
+        }
         What::Pod(name) => {
             let changed = images::restore(&cluster.pods(), name, run).await?;
             Ok(changed.then(|| format!("started pod {name} in {} again", cluster.namespace)))
@@ -125,6 +132,8 @@ pub(crate) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
             What::Pod(name) => {
                 (Subject::Pod(name.clone()), remove_mark(cluster.pods(), name, run).await)
             }
+            // `firedrill heal --cluster-of` finds them by their marks.
+            What::LostZones => return Ok(()),
             What::CpuLimit(name) => return cpu_limit::unmark(&cluster.pods(), name, run).await,
             What::Replicas { kind, name } | What::Version { kind, name, .. } => (
                 Subject::Controller(name.clone()),

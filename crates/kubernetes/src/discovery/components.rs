@@ -1,14 +1,19 @@
-//! Describes the pods of controllers and of Services, for `firedrill new --from`. Reads no Secret.
+//! Describes the pods of controllers, of Services and of custom resources, for `firedrill new --from`.
 
 use std::collections::BTreeSet;
 
 use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::api::cluster::{self, Cluster, Which};
+use crate::discovery::custom_resources;
 use crate::discovery::discover::{TOPOLOGY_LABEL, list_pods, zone_labels};
+use crate::discovery::environment::Environment;
 use crate::discovery::operators::Operators;
+use crate::discovery::workloads::{
+    FOLLOWER_ROLES, LEADER_ROLES, Workload, is_role, lasting_labels,
+};
 use crate::discovery::zones::ZoneLabels;
 use crate::error::{Lookup, SetupError};
 use crate::objects::Pod;
@@ -18,15 +23,10 @@ use firedrill_platform::Refused;
 use firedrill_platform::restore_kubernetes::Kind;
 use firedrill_starter::draft::{Component, Operator};
 
-/// The values of a label such as `role` that operators give a leader, and those for its followers.
-const LEADER_ROLES: [&str; 3] = ["primary", "master", "leader"];
-const FOLLOWER_ROLES: [&str; 3] = ["replica", "standby", "follower"];
-
-/// Reads these objects, each with its namespace if it names one, its kind, and its name. The kind `None` stands for a
-/// Service, which is the way to name the pods of an operator.
+/// Reads these objects, each with its namespace if it names one, its kind as kubectl takes it, and its name.
 pub async fn components(
     which: &Which,
-    objects: &[(Option<String>, Option<Kind>, String)],
+    objects: &[(Option<String>, String, String)],
 ) -> Result<Vec<Component>, Refused> {
     let home = cluster::connect(which).await?;
     // Without the permission to list the Kubernetes nodes, no zone is known.
@@ -38,31 +38,63 @@ pub async fn components(
             Some(namespace) => home.at(&NamespaceId::new(namespace)),
             None => home.clone(),
         };
-        let services = list_services(&cluster).await;
-        let (selection, spec) = match kind {
-            Some(kind) => {
-                let spec = controller_spec(&cluster, *kind, name).await?;
-                ((kind.field(), name.clone()), spec)
-            }
-            None => pods_of_service(&cluster, name).await?,
-        };
-        let is_taken = found.iter().any(|other| other.name == *name);
-        let name = if is_taken { format!("{name}-{}", cluster.namespace) } else { name.clone() };
         let is_elsewhere = cluster.namespace_id() != home.namespace_id();
-        let component = component(&name, &spec, &services);
-        let pods = pods_of(&cluster, &component, &selection).await;
-        found.push(Component {
-            operators: operators_of(&cluster, &pods).await,
-            machine_zones: pods.iter().filter_map(|pod| zone_of(pod, &zones)).collect(),
-            selection: Some(selection),
-            namespace: is_elsewhere.then(|| cluster.namespace.clone()),
-            leader_label: services
-                .iter()
-                .find_map(|(_, service)| leader_label(service, &spec["template"])),
-            ..component
-        });
+        let services = list_services(&cluster).await;
+        for workload in workloads(&cluster, kind, name).await? {
+            let mut component = describe(&cluster, name, workload, &services, &zones).await?;
+            if found.iter().any(|other| other.name == component.name) {
+                component.name += &format!("-{}", cluster.namespace);
+            }
+            component.namespace = is_elsewhere.then(|| cluster.namespace.clone());
+            found.push(component);
+        }
     }
     Ok(found)
+}
+
+/// The workloads that an object stands for.
+async fn workloads(cluster: &Cluster, kind: &str, name: &str) -> Result<Vec<Workload>, SetupError> {
+    let kind = kind.to_lowercase();
+    let controller = match kind.trim_end_matches(".apps") {
+        "deployment" | "deployments" | "deploy" => Kind::Deployment,
+        "statefulset" | "statefulsets" | "sts" => Kind::StatefulSet,
+        "daemonset" | "daemonsets" | "ds" => Kind::DaemonSet,
+        "service" | "services" | "svc" => return Ok(vec![pods_of_service(cluster, name).await?]),
+        _ => return custom_resources::workloads(cluster, &kind, name).await,
+    };
+    Ok(vec![Workload::Controller(controller, name.into())])
+}
+
+/// Describes a workload. One without a name of its own gets `name`.
+async fn describe(
+    cluster: &Cluster,
+    name: &str,
+    workload: Workload,
+    services: &[(String, Value)],
+    zones: &ZoneLabels,
+) -> Result<Component, SetupError> {
+    let (name, selection, spec) = match workload {
+        Workload::Controller(kind, name) => {
+            let spec = controller_spec(cluster, kind, &name).await?;
+            (name.clone(), (kind.field(), name), spec)
+        }
+        Workload::Pods(selector, spec) => (name.into(), ("selector", selector), spec),
+    };
+    let template = &spec["template"];
+    let component = component(&name, &spec, services);
+    let pods = pods_of(cluster, &component, &selection).await;
+    let Environment { env, secret_variables, secrets } =
+        Environment::read(cluster, &template["spec"], main_container(template)).await;
+    Ok(Component {
+        operators: operators_of(cluster, &pods).await,
+        machine_zones: pods.iter().filter_map(|pod| zone_of(pod, zones)).collect(),
+        selection: Some(selection),
+        leader_label: services.iter().find_map(|(_, service)| leader_label(service, template)),
+        env,
+        secret_variables,
+        secrets,
+        ..component
+    })
 }
 
 /// The name and the specification of each Service. Without the permission to list them, the scenario names no Service.
@@ -127,11 +159,8 @@ fn failed(lookup: Lookup) -> impl FnOnce(kube::Error) -> SetupError {
     |e| SetupError::Lookup { lookup, cause: e.into(), roles: None }
 }
 
-/// The selector of a Service's pods in any role, and the specification of a controller for them.
-async fn pods_of_service(
-    cluster: &Cluster,
-    name: &str,
-) -> Result<((&'static str, String), Value), SetupError> {
+/// The pods of a Service, in any role.
+async fn pods_of_service(cluster: &Cluster, name: &str) -> Result<Workload, SetupError> {
     let service = cluster.dynamic_api("v1", "Service", "services").get(name).await;
     let mut service =
         service.map_err(failed(Lookup::EntryPoint("Service", name.into())))?.data["spec"].take();
@@ -152,16 +181,11 @@ async fn pods_of_service(
         pods.retain(|pod| pod.labels().get(&key) == Some(&value));
         selector += &format!(",{key}={value}");
     }
-    let pod = match pods.first() {
-        Some(pod) if !selector.is_empty() => pod,
-        _ => {
-            let namespace = cluster.namespace.clone();
-            let selector = PodSelector::Labels(selector);
-            return Err(SetupError::NoPods { namespace, selector });
-        }
-    };
-    let template = json!({"metadata": pod.metadata, "spec": pod.data["spec"]});
-    Ok((("selector", selector), json!({"replicas": pods.len(), "template": template})))
+    if pods.is_empty() || selector.is_empty() {
+        let namespace = cluster.namespace.clone();
+        return Err(SetupError::NoPods { namespace, selector: PodSelector::Labels(selector) });
+    }
+    Ok(Workload::of_pods(selector, &pods))
 }
 
 /// Gives a Service without a selector the labels of a pod among its endpoints. Patroni writes those itself.
@@ -182,14 +206,6 @@ async fn infer_selector(cluster: &Cluster, name: &str, service: &mut Value) -> O
     (pod.data["spec"]["hostNetwork"] != true).then_some(())?;
     service["selector"] = lasting_labels(&pod).map(|(key, value)| (key, value.as_str())).collect();
     Some(())
-}
-
-/// The labels that the replicas and the successors of a pod have, too.
-fn lasting_labels(pod: &DynamicObject) -> impl Iterator<Item = (&String, &String)> {
-    pod.labels().iter().filter(|(key, value)| {
-        let parts = ["hash", "index", "revision", "generation", "version", "chart", "topology"];
-        !parts.iter().any(|part| key.contains(part)) && **value != pod.name_any()
-    })
 }
 
 /// A label that tells the pods with a `role` from those that only belong to them, such as poolers and backup jobs. The
@@ -213,10 +229,6 @@ fn member_label(pods: &[DynamicObject], role: &str) -> Option<(String, String)> 
 fn selected_labels(service: &Value) -> impl Iterator<Item = (&str, &str)> {
     let all = service["selector"].as_object().into_iter().flatten();
     all.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
-}
-
-fn is_role((key, value): (&str, &str), roles: &[&str]) -> bool {
-    key.to_lowercase().ends_with("role") && roles.contains(&value)
 }
 
 /// The label by which a Service selects the leader among the pods of a template.
@@ -277,9 +289,9 @@ fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Componen
             .flat_map(|(name, service)| service_ports(name, service, template))
             .collect(),
         labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
-        env: items(container, "env")
-            .filter_map(|variable| Some((text(&variable["name"])?, text(&variable["value"]))))
-            .collect(),
+        accepts_agent: ["hostNetwork", "shareProcessNamespace"]
+            .iter()
+            .all(|field| template["spec"][field] != true),
         restart: "always".into(),
         health_check: health_check(container),
         aliases: text(&spec["serviceName"]).into_iter().collect(),
@@ -333,6 +345,8 @@ fn text(value: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

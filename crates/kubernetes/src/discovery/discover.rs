@@ -25,7 +25,7 @@ use firedrill_record::inventory::{NO_ZONE, NodeId};
 /// The maximum number of objects in one response.
 const PAGE_SIZE: u32 = 500;
 /// The standard zone label of Kubernetes nodes. It is also used if the nodes have another zone label.
-pub(super) const TOPOLOGY_LABEL: &str = "topology.kubernetes.io/zone";
+pub(crate) const TOPOLOGY_LABEL: &str = "topology.kubernetes.io/zone";
 /// The cluster's own namespace, which firedrill never drills.
 const SYSTEM_NAMESPACE: &str = "kube-system";
 
@@ -336,7 +336,7 @@ fn missing_pods_error(
 }
 
 /// The zone label of each Kubernetes node: the first of these labels that it has.
-pub(super) fn zone_labels(machines: &[Node], keys: &[&str]) -> ZoneLabels {
+pub(crate) fn zone_labels(machines: &[Node], keys: &[&str]) -> ZoneLabels {
     let label = |machine: &Node| {
         keys.iter().find_map(|keys| machine.metadata.labels.as_ref()?.get(*keys).cloned())
     };

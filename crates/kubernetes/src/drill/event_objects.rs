@@ -46,9 +46,8 @@ fn affected_objects(
             );
         }
         if condition.machine.closed == Closed::Zone {
-            let zone_machines =
-                target.context.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
-            objects.extend(zone_machines.map(|(name, _)| Object::Machine(name.clone())));
+            let machines = target.context.machines_in(&member.zone());
+            objects.extend(machines.into_iter().map(Object::Machine));
         }
         if crate::changes_controller(condition) {
             let controller = member.origin.controller.clone();

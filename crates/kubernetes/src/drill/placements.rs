@@ -15,7 +15,8 @@ use firedrill_scenario::plan::neighbours::{Placement, Placements};
 
 /// See [`firedrill_platform::Orchestrator::placements`].
 pub(crate) async fn read(context: &Context, called: Option<&BTreeSet<SocketAddr>>) -> Placements {
-    let Context { cluster, options, machine_zones, .. } = context;
+    let Context { cluster, options, .. } = context;
+    let machine_zones = &context.machine_zones();
     let used = match called {
         Some(called) => UsedPods::read(cluster, &options.pods, machine_zones, called, false).await,
         None => UsedPods::default(),

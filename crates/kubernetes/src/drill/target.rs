@@ -30,6 +30,7 @@ use crate::nodes::context::Context;
 use crate::nodes::execute::execute;
 use crate::nodes::member::{Member, NodeState};
 use crate::objects::labels;
+use crate::objects::selection::renames_pods;
 use crate::{
     Options, closes_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
@@ -104,7 +105,7 @@ impl Kubernetes {
             added_pods: Default::default(),
             agents,
             notices: self.handle.notices.clone(),
-            machine_zones: machines.unwrap_or_default(),
+            machine_zones: machines.unwrap_or_default().into(),
             label_selector,
             watch_token: CancellationToken::new(),
             watch_interrupted: Default::default(),
@@ -118,7 +119,11 @@ impl Kubernetes {
         let cluster = &target.context.cluster;
         context.spawn_watch(detection_times::watch_endpoints(target.clone()));
         context.spawn_watch(target.cluster_faults.clone().check_settings());
-        if !context.machine_zones.is_empty() {
+        if zone_need == ZoneNeed::OfMachines {
+            let faults = target.cluster_faults.clone();
+            context.spawn_watch(async move { faults.lost_zones().follow_machines().await });
+        }
+        if !context.machine_zones().is_empty() {
             context
                 .spawn_watch(detection_times::watch_machines(target.clone(), cluster.machines()));
         }
@@ -433,6 +438,14 @@ impl Target for Kubernetes {
                 && matches!(member.state.lock().await.kill_result, Some(Err(_)))
             {
                 all.push(Mildness::SigtermFirst);
+                // The pods of StatefulSets and of operators have roles. A pod that stays down has had its whole grace
+                // period.
+                let owner = member.origin.workload.as_ref();
+                let has_role = owner.is_some_and(|(kind, _)| !renames_pods(kind))
+                    || member.pod_at_injection.lock().loss.has_persistent_volume;
+                if (has_role || condition.stays_down) && !condition.is_silent {
+                    all.push(Mildness::HandedOver);
+                }
             }
             all
         })
@@ -530,7 +543,8 @@ impl Containers for Kubernetes {
     fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return vec![] };
-            let Context { cluster, options, members, machine_zones, .. } = &*target.context;
+            let Context { cluster, options, members, .. } = &*target.context;
+            let machine_zones = &target.context.machine_zones();
             let machine = |node: &NodeId| Some(members.get(node)?.current.borrow().machine.clone());
             let used =
                 UsedPods::read(cluster, &options.pods, machine_zones, loss.called, true).await;
@@ -637,9 +651,9 @@ impl Orchestrator for Kubernetes {
 
     fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
         let Ok(target) = self.handle.up() else { return BTreeMap::new() };
-        let Context { members, machine_zones, .. } = &*target.context;
+        let members = &target.context.members;
         let mut zones: BTreeSet<_> = members.values().map(Member::zone).collect();
-        zones.extend(machine_zones.values().cloned());
+        zones.extend(target.context.machine_zones().into_values());
         for id in self.options.pods.sources.iter().filter_map(|source| source.controller()) {
             if members.values().all(|member| member.origin.controller.as_ref() != Some(&id)) {
                 zones.insert(String::new()); // a cold standby, whose zone is unknown

@@ -11,6 +11,7 @@ use crate::objects::MARK_ANNOTATION;
 #[derive(Debug, Clone)]
 pub enum Subject {
     Machine(String),
+    MarkedMachines,
     Controller(String),
     Pod(String),
 }
@@ -19,6 +20,7 @@ impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             Subject::Machine(name) => write!(f, "Kubernetes node {name}"),
+            Subject::MarkedMachines => f.write_str("the marked Kubernetes nodes"),
             Subject::Controller(name) => f.write_str(name),
             Subject::Pod(name) => write!(f, "pod {name}"),
         }

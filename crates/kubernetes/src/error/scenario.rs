@@ -35,6 +35,12 @@ pub(crate) enum UnsupportedFault {
          closes the connections"
     )]
     DarkWithoutAgent,
+    #[error(
+        "without an agent, a pod that stays down is not killed, but shuts down gracefully, and \
+         `agent_image` is not set: build an image with `firedrill image` and name it there, or \
+         remove `replace: false`"
+    )]
+    KeptDownWithoutAgent,
     #[error("a controller has one deploy at a time; let them follow each other, or combine them")]
     OverlappingDeploys,
     #[error("{0}")]

@@ -36,10 +36,13 @@ pub(crate) const AGENTLESS_FAULTS: [&str; 15] = [
     "command",
 ];
 
+const WITHOUT_MACHINES_HELP: &str = "use a fault that changes no Kubernetes node: \
+    `datacenter-loss` with `how: cut`, `kill` with `silent: true`, or `evict`";
+
 /// The name of such a fault, with the parameters for which it needs no agent.
 fn with_agentless_form(fault: &str) -> &str {
     match fault {
-        "kill" => "kill without `silent`",
+        "kill" => "kill without `silent` and `replace: false`",
         "datacenter-loss" => "datacenter-loss with `how: kill` or `how: nodes`",
         other => other,
     }
@@ -84,6 +87,19 @@ pub enum SetupError {
     #[error("{node}: pod {pod} is Pending: {reason}")]
     PodPending { node: NodeId, pod: String, reason: String },
 
+    #[error(
+        "no pod in namespace {namespace} belongs to {object}; name a deployment, statefulset, \
+         daemonset or service{}",
+        if .known.is_empty() { String::new() } else { format!(", or {}", .known.join(", or ")) }
+    )]
+    NoOwnedPods { namespace: String, object: String, known: Vec<String> },
+    #[error("no labels tell the pods of {object} from others; name their Service instead")]
+    NoSelector { object: String },
+    #[error("Secret {name} has no text at the key `{key}`; its keys are {}", .known.join(", "))]
+    NoSecretKey { name: String, key: String, known: Vec<String> },
+    #[error("this Secret is in namespace {namespace}, which is none of the target's namespaces")]
+    ForeignSecret { namespace: String },
+
     #[error("client `{client}` connects to the pods' port `{port}`: {}", describe_ports(.ports))]
     NoClientPort { client: String, port: String, ports: Vec<String> },
 
@@ -94,6 +110,13 @@ pub enum SetupError {
     /// `message` is that of the admission controller.
     #[error("the cluster does not let an agent join its pods: {message}")]
     AgentNotAdmitted { namespace: String, message: String },
+    #[error("the cluster does not let {fault} change Kubernetes node {machine}: {cause}")]
+    MachineChangeRefused { fault: String, machine: String, cause: ApiError },
+    #[error(
+        "{fault} keeps new pods off Kubernetes nodes, and the descheduler {descheduler} would then \
+         evict the pods of all teams from them"
+    )]
+    Descheduler { fault: String, descheduler: String },
     #[error("{machine} cannot start an agent from {image}: {reason}")]
     AgentImageMissing { machine: String, image: String, reason: StatusReason },
     #[error("{machine} cannot start an agent from {image}, which is for another architecture")]
@@ -118,6 +141,14 @@ impl SetupError {
             SetupError::Lookup { roles: Some(roles), .. } => {
                 format!("add what finds the nodes:\n{roles}")
             }
+            SetupError::Lookup { lookup: Lookup::Secret(_), .. } => "check its name and the \
+                permission to get it, which `firedrill manifests rbac` prints, or write {env: NAME}"
+                .into(),
+            SetupError::MachineChangeRefused { .. } => WITHOUT_MACHINES_HELP.into(),
+            SetupError::Descheduler { .. } => format!(
+                "suspend the descheduler for the drill, or set `allow_descheduler: true` in the \
+                 target if those teams agree; or {WITHOUT_MACHINES_HELP}"
+            ),
             SetupError::PodPending { .. } => "a drill needs every node to be up: have the pod \
                 start, remove it, or choose pods without it"
                 .into(),
@@ -211,10 +242,11 @@ fn describe_selector(selector: &PodSelector) -> String {
     }
 }
 
-/// What firedrill reads to find the nodes.
+/// What firedrill reads before a drill.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Lookup {
     Controller(Kind, String),
+    Secret(String),
     Pods,
     Zones,
     /// The kind and the name.
@@ -226,6 +258,7 @@ impl std::fmt::Display for Lookup {
         match self {
             Lookup::Controller(kind, name) => write!(f, "{} {name}", kind.name()),
             Lookup::EntryPoint(kind, name) => write!(f, "{kind} {name}"),
+            Lookup::Secret(name) => write!(f, "Secret {name}"),
             Lookup::Pods => f.write_str("its pods"),
             Lookup::Zones => f.write_str("the zones of Kubernetes nodes"),
         }

@@ -4,11 +4,8 @@
 //! started, even if the pod moves.
 //!
 //! The loss of a zone taints all its Kubernetes nodes before it deletes any pod. Otherwise a pod could return on a
-//! spare one. The taint evicts nothing, and other programs ignore it. Rejected: a cordon, which makes the operators of
-//! databases move the primaries of all namespaces away.
-//!
-//! If a replacement starts in the zone all the same, the fault has ended early. Rejected: deleting each one, which the
-//! controller would create again at once.
+//! spare one. The taint evicts nothing. Rejected: a cordon, which makes the operators of databases move the primaries
+//! of all namespaces away. `lost_zones.rs` keeps the zone lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,11 +22,11 @@ use crate::changes::shared_change::Turn;
 use crate::cleanup::restore::{Restore, What};
 use crate::discovery::runner_pod::RunnerPod;
 use crate::error::{ChangeError, NodeError, describe_error};
+use crate::faults::lost_zones::LostZones;
 use crate::faults::versions::{Controllers, Deploys, Rollouts};
 use crate::nodes::context::Context;
 use crate::nodes::member::{Member, NodeState};
 use crate::objects::namespace::ControllerId;
-use crate::objects::pod::PodState;
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
 use firedrill_platform::{self as target, TargetError};
@@ -40,9 +37,6 @@ const TAINT_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between checks whether the Kubernetes nodes and the controller still have their faults.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
-
-/// How to keep a pod out of a lost zone if no taint can.
-pub(crate) const SWITCH_OFF_HELP: &str = "use `how: cut`, or `how: nodes` with `node_commands`";
 
 /// The requested changes of Kubernetes nodes and of controllers.
 #[derive(Debug)]
@@ -72,6 +66,10 @@ impl ClusterFaults {
         }
     }
 
+    pub fn lost_zones(&self) -> LostZones<'_> {
+        LostZones { context: &self.context, machine_faults: &self.machine_faults }
+    }
+
     pub fn rollouts(&self) -> Rollouts<'_> {
         let context = &*self.context;
         let lapses = &self.machine_faults.lapses;
@@ -87,7 +85,7 @@ impl ClusterFaults {
     pub async fn restores(&self, member: &Member, requested: &Condition) -> Vec<target::Restore> {
         let restore = |what| {
             let cluster = match what {
-                What::Machine(_) => self.pinned.clone(),
+                What::Machine(_) | What::LostZones => self.pinned.clone(),
                 _ => self.pinned.with_namespace(&member.origin.namespace.name),
             };
             let run = self.context.options.run.clone();
@@ -101,6 +99,9 @@ impl ClusterFaults {
         {
             all.extend(request.command.map(|pair| target::Restore::Command(pair.heal)));
             all.push(restore(What::Machine(machine)));
+        }
+        if requested.machine.closed == Closed::Zone {
+            all.push(restore(What::LostZones));
         }
         if let (Some(_), Some(ControllerId { kind, name, .. })) =
             (requested.controller.replicas, member.origin.controller.as_ref().cloned())
@@ -140,18 +141,23 @@ impl ClusterFaults {
         {
             return Err(member.failed(error));
         }
-        let zone_machines =
-            self.context.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
-        let others = zone_machines
-            .map(|(machine, _)| machine.clone())
-            .filter(|name| *name != faulted_machine);
-        let mut requests: BTreeMap<String, MachineRequest> = match requested.closed {
-            Closed::Zone => {
-                others.map(|name| (name, MachineRequest::new(requested, false, None))).collect()
-            }
-            Closed::Open | Closed::Machine => BTreeMap::new(),
-        };
-        requests.insert(faulted_machine, MachineRequest::new(requested, true, command));
+        let request = MachineRequest::new(requested, true, command);
+        let mut requests = BTreeMap::from([(faulted_machine, request)]);
+        if requested.closed != Closed::Zone {
+            return Ok(requests);
+        }
+
+        // The node's replacement may run in another zone by now.
+        let earlier = BTreeMap::from_iter(self.machine_faults.requests_of(&member.id));
+        let lost_zone = earlier.values().find_map(|request| request.lost_zone.clone());
+        let lost_zone = lost_zone.unwrap_or_else(|| member.zone());
+        for name in self.context.machines_in(&lost_zone) {
+            requests.entry(name).or_insert_with(|| MachineRequest::new(requested, false, None));
+        }
+        for (name, request) in &mut requests {
+            request.lost_zone = Some(lost_zone.clone());
+            request.has_joined = earlier.get(name).is_some_and(|earlier| earlier.has_joined);
+        }
         Ok(requests)
     }
 
@@ -212,31 +218,9 @@ impl ClusterFaults {
                     shared.changes().await.observe(read_at, name, &current);
                 }
             }
-            let returned = self.context.members.values().filter_map(|m| self.pod_in_lost_zone(m));
-            for PodState { pod, machine, .. } in
-                returned.filter(|pod| reported.insert(pod.uid.clone()))
-            {
-                let lapse = format!(
-                    "the fault ended early: pod {pod} has started on {machine}, in the lost zone, \
-                     because it tolerates each taint or names its Kubernetes node; \
-                     {SWITCH_OFF_HELP}"
-                );
-                tracing::warn!("{lapse}");
-                self.machine_faults.lapses.add(lapse);
-            }
+            self.lost_zones().close_new_machines().await;
+            self.lost_zones().report_pods(&mut reported);
         }
-    }
-
-    /// The replacement of a node's pod, if it runs in the zone that the node has lost.
-    fn pod_in_lost_zone(&self, member: &Member) -> Option<PodState> {
-        let state = member.state.try_lock().ok()?;
-        let pod = member.current.borrow().clone();
-        let requests = self.machine_faults.requests_of(&member.id);
-        let is_closed =
-            requests.iter().any(|(name, request)| *name == pod.machine && request.closes_zone());
-        let is_lost =
-            state.machine.closed == Closed::Zone && state.life == Life::Killed && is_closed;
-        (is_lost && pod.container.running && pod.uid != state.affected_pod.uid).then_some(pod)
     }
 
     /// Scales or restarts the controller.
@@ -418,7 +402,7 @@ impl ClusterFaults {
     ) -> Measurement {
         let pod = &state.current.pod;
         let machine = &state.current.machine;
-        let zone = self.context.machine_zones.get(machine);
+        let zone = self.context.zone_of_machine(machine);
         if faulted_machines.contains(machine) {
             return refuted(format!("pod {pod} runs on {machine} all the same"));
         }

@@ -366,7 +366,7 @@ impl Member {
         }
         let killed_at = Instant::now();
 
-        // Without an agent, the processes have their grace period. On a timeout, the proof reports them.
+        // If an agent was lost, its processes have their grace period. On a timeout, the proof reports them.
         let mut current = self.current.subscribe();
         let is_down =
             |now: &PodState| now.uid != uid || !now.ready && now.running_containers().is_empty();

@@ -12,6 +12,7 @@ pub(crate) mod image_probe;
 pub(crate) mod lifecycle;
 pub(crate) mod lost_machine;
 pub(crate) mod lost_pod_review;
+pub(crate) mod lost_zones;
 pub(crate) mod masquerade;
 pub(crate) mod network;
 pub(crate) mod resources;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
 use kube::Api;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -35,8 +36,8 @@ pub(crate) struct Context {
     pub added_pods: AddedPods,
     pub agents: Agents,
     pub notices: mpsc::UnboundedSender<Notice>,
-    /// The zones of Kubernetes nodes.
-    pub machine_zones: MachineZones,
+    /// The zones of Kubernetes nodes. A drill that may lose a zone keeps them up to date.
+    pub machine_zones: Mutex<MachineZones>,
     /// A label selector that matches the nodes' pods and their replacements.
     pub label_selector: String,
     /// Cancelled at the end of the shutdown: no more watches of the cluster.
@@ -88,7 +89,21 @@ impl Context {
     /// The zone of a pod, if it is known.
     pub fn zone_of(&self, pod: &Pod, machine: &str) -> Option<String> {
         let labelled = label(pod, &self.options.pods.zone_label);
-        labelled.or_else(|| self.machine_zones.get(machine).cloned())
+        labelled.or_else(|| self.zone_of_machine(machine))
+    }
+
+    pub fn machine_zones(&self) -> MachineZones {
+        self.machine_zones.lock().clone()
+    }
+
+    pub fn zone_of_machine(&self, machine: &str) -> Option<String> {
+        self.machine_zones.lock().get(machine).cloned()
+    }
+
+    /// The names of the Kubernetes nodes of a zone.
+    pub fn machines_in(&self, zone: &str) -> Vec<String> {
+        let all = self.machine_zones.lock();
+        all.iter().filter(|(_, own)| *own == zone).map(|(name, _)| name.clone()).collect()
     }
 
     /// How long a controller may take to end one pod: the longest grace period, and a margin.

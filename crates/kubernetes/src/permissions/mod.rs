@@ -256,7 +256,10 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
             permissions.push(endpoints.advised());
         }
     }
-    if lists_machines {
+    if facts.has_fault(closes_zone) {
+        let purpose = "to close Kubernetes nodes at once that join a lost zone";
+        permissions.push(Permission::new("watch", "", "nodes", purpose).cluster_wide().advised());
+    } else if lists_machines {
         let purpose = "to say when Kubernetes nodes are lost for the cluster";
         permissions.push(Permission::new("watch", "", "nodes", purpose).cluster_wide().optional());
     }

@@ -17,6 +17,8 @@ pub enum Mildness {
     StressOutsideLimits,
     /// A kill starts with SIGTERM.
     SigtermFirst,
+    /// After that signal, the node may have handed its role over, or have left its files in order.
+    HandedOver,
     /// A node that was to be recreated is only restarted.
     SameAddress,
 }

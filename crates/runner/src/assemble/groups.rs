@@ -48,6 +48,11 @@ fn client(spec: ClientSpec, run: String) -> GroupClient {
     let key = if spec == ClientSpec::Store { STORE_KEY } else { 0 };
     let prepare_writes =
         matches!(spec.family(), ClientFamily::Sql | ClientFamily::Web | ClientFamily::Broker);
+    let has_password = match &spec {
+        ClientSpec::Postgres(client) => client.password.is_some(),
+        ClientSpec::Mysql(client) => client.password.is_some(),
+        _ => false,
+    };
     let options = DriverOptions {
         users: None,
         model: Model::Set,
@@ -57,7 +62,7 @@ fn client(spec: ClientSpec, run: String) -> GroupClient {
         has_labels: false,
         run,
     };
-    GroupClient { name, driver: make_driver(spec, options), prepare_writes, key }
+    GroupClient { name, driver: make_driver(spec, options), prepare_writes, has_password, key }
 }
 
 fn leader(query: scenario::LeaderQuery, port: String) -> LeaderQuery {

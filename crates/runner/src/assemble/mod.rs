@@ -29,6 +29,7 @@ use firedrill_consistency::streaming::Streaming;
 use firedrill_core::address_book::AddressBook;
 use firedrill_core::shared_copy::SharedCopy;
 use firedrill_http::tls::Tls;
+use firedrill_judge::not_tested::NotTestedCode;
 use firedrill_judge::{RunCheck, Scope, Spec, spec};
 use firedrill_platform::provider::Prepared;
 use firedrill_platform::provider::RunPaths;
@@ -545,6 +546,7 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
 /// Gives a check the settings that it needs from other parts of the scenario.
 fn complete_check(scenario: &Scenario, spec: &Spec) -> RunCheck {
     let mut check = RunCheck::from(spec.clone());
+    check.accepts_gentle_kill = scenario.accept.contains(&NotTestedCode::GentleKill);
     match &mut check.spec {
         Spec::DataLoss(loss) => {
             loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);

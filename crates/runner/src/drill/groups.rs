@@ -101,6 +101,8 @@ pub struct GroupClient {
     pub driver: MakeDriver,
     /// Whether [`Driver::prepare`] creates tables, which only `convergence` needs.
     pub prepare_writes: bool,
+    /// Whether it logs in to an SQL server with a password.
+    pub has_password: bool,
     /// The key of the set that `convergence` writes to.
     pub key: u32,
 }
@@ -265,6 +267,11 @@ impl System {
     async fn prepare(&self, group: &Group, ready_wait: ReadyWait) -> Result<(), GroupError> {
         if group.client.as_ref().is_some_and(|client| group.convergence || !client.prepare_writes) {
             self.driver.prepare(ready_wait).await?;
+        }
+        // The base of a suite has no faults, but its drills ask the members of each cluster.
+        let needs_login = |client: &GroupClient| client.has_password || group.nodes.len() > 1;
+        if ready_wait.is_tryout && group.client.as_ref().is_some_and(needs_login) {
+            self.test_login().await?;
         }
         let needs_client = group.client.is_some() && group.redundancy.is_some();
         let limit = ready_wait.limit(READY_TIMEOUT);

@@ -325,7 +325,8 @@ fn has_secret_field(text: &str) -> bool {
 
 /// Whether this is a reference such as `{env: NAME}`.
 fn is_reference(entries: &[Entry]) -> bool {
-    matches!(entries, [only] if matches!(only.key.as_str(), "env" | "file" | "compose"))
+    let kinds = ["env", "file", "compose", "kubernetes"];
+    matches!(entries, [only] if kinds.contains(&only.key.as_str()))
 }
 
 /// Whether an argument is a literal value, not an option, a variable or a placeholder.

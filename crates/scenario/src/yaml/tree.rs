@@ -133,7 +133,7 @@ impl Node {
     /// Whether the value is `{env: NAME}` or `{file: PATH}`.
     pub fn is_secret_reference(&self) -> bool {
         matches!(self.entries(), [only]
-            if matches!(only.key.as_str(), "env" | "file" | "compose")
+            if matches!(only.key.as_str(), "env" | "file" | "compose" | "kubernetes")
                 && only.value.text().is_some())
     }
     /// Whether this node, or one inside it, is at this position.

@@ -1,7 +1,7 @@
 //! Recognizes the brokers for which firedrill has a client, and writes their workload.
 
-use super::database::Password;
 use super::evidence::{has_word, words};
+use super::login::Password;
 use super::recognize::DraftGroup;
 use super::{Component, Draft, Layout, doubts, program};
 use crate::quote;
@@ -78,7 +78,8 @@ impl Draft {
         if let Some((field, setting)) =
             secrets.into_iter().find(|(_, it)| server.option(it).is_some())
         {
-            let reference = self.reference(Password { component: server.name.clone(), setting });
+            let reference =
+                self.reference(Password::Setting { component: server.name.clone(), setting });
             fields.push(format!("{field}: {reference}"));
         }
         fields

@@ -2,6 +2,7 @@
 
 use super::Component;
 use super::evidence::{has_word, is_listed, words};
+use super::login::Password;
 
 /// A database for which firedrill has a client.
 #[derive(Debug)]
@@ -11,14 +12,6 @@ pub(super) struct Database {
     /// The options of the client, without the password.
     pub fields: Vec<(&'static str, String)>,
     pub password: Option<Password>,
-}
-
-/// Where a component has its password.
-#[derive(Debug, Clone)]
-pub(super) struct Password {
-    pub component: String,
-    /// A variable, or an option of its command.
-    pub setting: &'static str,
 }
 
 /// The signs of one kind of database.
@@ -181,7 +174,7 @@ impl Component {
     /// Its client and its login, if it is a database server.
     pub(super) fn database(&self, all: &[Component]) -> Option<Database> {
         let (&Kind { client, .. }, port) = self.database_kind(all)?;
-        let field = |field, names| Some((field, self.variable(names)?.1?));
+        let field = |field, names| Some((field, self.value(self.variable(names)?.0)?.clone()));
         let (fields, passwords): (_, &[_]) = match client {
             "postgres" => (
                 [
@@ -202,6 +195,13 @@ impl Component {
             _ => ([None, None], &[]),
         };
         let password = self.password(passwords);
+        // An operator creates the login, and only the application has it.
+        if password.is_none()
+            && let Some(login) = all.iter().find_map(|other| other.login_to(self, client))
+        {
+            let fields = login.fields(client);
+            return Some(Database { client, port, fields, password: Some(login.password) });
+        }
         Some(Database { client, port, fields: fields.into_iter().flatten().collect(), password })
     }
 
@@ -214,6 +214,9 @@ impl Component {
             (Some((name, _)), _) => name,
             (None, _) => passwords.iter().copied().find(is_in_file)?,
         };
-        Some(Password { component: self.name.clone(), setting })
+        Some(match self.secret_variables.get(setting) {
+            Some(key) => self.password_at(key),
+            None => Password::Setting { component: self.name.clone(), setting },
+        })
     }
 }

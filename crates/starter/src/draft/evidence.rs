@@ -138,6 +138,19 @@ impl Component {
         names.iter().find_map(|name| Some((*name, self.env.get(*name)?.clone())))
     }
 
+    /// The value of a variable, also from a Secret.
+    pub(super) fn value(&self, variable: &str) -> Option<&String> {
+        match self.secret_variables.get(variable) {
+            Some(key) => self.secrets.get(key),
+            None => self.env.get(variable)?.as_ref(),
+        }
+    }
+
+    /// Whether a text has its name as that of a host.
+    pub(super) fn is_host_in(&self, text: &str) -> bool {
+        self.host_names().any(|host| addresses(text, host).next().is_some())
+    }
+
     /// The argument after an option of its command.
     pub(super) fn option(&self, name: &str) -> Option<&str> {
         let mut words = self.command.split_whitespace();
@@ -164,11 +177,12 @@ impl Component {
         if self.name == other.name {
             return vec![];
         }
-        let variables = self.env.iter().filter_map(|(name, value)| {
+        let variables = self.env.keys().filter_map(|name| {
             let is_host = HOST_VARIABLES.iter().any(|part| name.to_uppercase().contains(part));
-            Some((value.as_ref()?, is_host))
+            Some((self.value(name)?, is_host))
         });
-        let files = self.proxy_configuration().map(|text| (text, false));
+        let files = self.proxy_configuration().chain(self.secrets.values());
+        let files = files.map(|text| (text, false));
         let texts = variables.chain(files).chain([(&self.command, true)]);
         let found = texts.flat_map(|(text, takes_plain_name)| {
             let all = other.host_names().flat_map(|host| addresses(text, host));

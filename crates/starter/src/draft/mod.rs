@@ -11,6 +11,7 @@ mod evidence;
 mod first_drill;
 mod first_request;
 mod jobs;
+mod login;
 mod products;
 mod program;
 mod recognize;
@@ -24,13 +25,14 @@ use std::path::Path;
 use super::api::ApiWorkload;
 use super::{name_of, quote};
 use brokers::Broker;
-use database::Password;
 use firedrill_core::secret::variable;
+use login::Password;
 use recognize::DraftGroup;
 
 pub use doubts::CHECK;
+pub use login::SecretKey;
 pub use products::Product;
-pub use suite::{AGENT_FOLDER, ExistingSuite, Update, UpdateError};
+pub use suite::{ExistingSuite, Update, UpdateError};
 
 /// A Compose service, a container, or the pods of a controller or of a Kubernetes Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -79,6 +81,10 @@ pub struct Component {
     pub labels: BTreeMap<String, String>,
     /// Its environment. `None`: the value comes from elsewhere, such as a Kubernetes Secret.
     pub env: BTreeMap<String, Option<String>>,
+    /// The variables whose values are in `secrets`.
+    pub secret_variables: BTreeMap<String, SecretKey>,
+    /// All values of the Kubernetes Secrets that it uses, as far as they can be read.
+    pub secrets: BTreeMap<SecretKey, String>,
     /// The operators that manage its pods.
     pub operators: BTreeSet<Operator>,
 }
@@ -99,8 +105,13 @@ pub struct Operator {
 pub enum Origin {
     /// In these Compose files, relative to the scenario.
     Compose(Vec<String>),
-    /// In this namespace.
-    Namespace(String),
+    /// In a Kubernetes cluster.
+    Cluster {
+        /// The namespace of the components that name none.
+        namespace: String,
+        /// The image of the agent, if the cluster has one.
+        agent_image: Option<String>,
+    },
 }
 
 /// A scenario, and the files that it needs.
@@ -183,7 +194,12 @@ struct System {
 impl System {
     fn new(origin: &Origin, components: &[Component]) -> System {
         let is_compose = matches!(origin, Origin::Compose(_));
-        let all = evidence::with_ports(components);
+        let mut all = evidence::with_ports(components);
+        // A silent pod needs an agent in each of the others, too.
+        if let Origin::Cluster { agent_image, .. } = origin {
+            let has_agents = agent_image.is_some() && all.iter().all(|one| one.accepts_agent);
+            all.iter_mut().for_each(|one| one.accepts_agent = has_agents);
+        }
         let (jobs, services) = all.iter().cloned().partition(|one| is_compose && one.may_end(&all));
         System { services, jobs, is_compose }
     }
@@ -257,6 +273,11 @@ impl<'a> Layout<'a> {
         Some(group.has(|one| one.is("cache memcached") && !one.is("session sessions")))
     }
 
+    /// Whether a fault can kill or freeze each node. Only an agent can do that to a pod.
+    fn can_kill(&self) -> bool {
+        self.is_compose || self.groups.iter().all(|group| group.accepts_agents())
+    }
+
     fn has_restart_policy(&self) -> bool {
         let restarts = |one: &Component| !["", "no"].contains(&one.restart.as_str());
         self.groups.iter().any(|group| group.has(restarts))
@@ -277,6 +298,10 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
   #       insert: {post: "/rooms/{key}/messages", json: {text: "{value}"}}
   #       elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 "#;
+
+const AGENT_DRILLS: &str = "drills of crashes, hangs, the order of the start and lost zones";
+const GENTLE_KILL_COMMENT: &str =
+    "# Without an agent, `kill` deletes a pod by force, which gives it SIGTERM first.\n";
 
 impl Draft {
     /// Writes the scenario. `file` is its path, or that of the suite's base. `api` replaces the first request.
@@ -316,7 +341,10 @@ impl Draft {
         draft.text += "target:\n";
         match origin {
             Origin::Compose(files) => draft.compose_target(files, form, system, layout),
-            Origin::Namespace(namespace) => draft.kubernetes_target(namespace, &system.services),
+            Origin::Cluster { namespace, agent_image } => {
+                draft.kubernetes_target(namespace, &system.services);
+                draft.agent_image(agent_image.as_deref(), form, layout);
+            }
         }
         match layout.load {
             Load::Http(port) => {
@@ -339,6 +367,9 @@ impl Draft {
             (Form::Suite, _) => draft.suite(layout, file),
             (Form::Drill, Load::Program) => draft.program_drill(layout),
             (Form::Drill, _) => draft.first_drill(layout, api.is_some()),
+        }
+        if form == Form::Drill && !layout.can_kill() {
+            draft.text += &format!("\n{GENTLE_KILL_COMMENT}accept: [gentle-kill]\n");
         }
         Ok(draft)
     }
@@ -463,9 +494,29 @@ impl Draft {
         if let Some(label) = recognize::zone_label(all) {
             self.text += &format!("    zone_label: {}\n", quote(label));
         }
-        self.text +=
-            "    # Faults of the network need an agent. `firedrill image` builds its image.\n";
-        self.text += "    # agent_image: registry.example.com/firedrill/agent:0.1.5\n";
+    }
+
+    /// Writes the field `agent_image`, and says which drills are missing without an agent.
+    fn agent_image(&mut self, image: Option<&str>, form: Form, layout: &Layout) {
+        let Some(image) = image else {
+            self.text += "    # Crashes, hangs and faults of the network need an agent. `firedrill \
+                          image` builds its image.\n    \
+                          # agent_image: registry.example.com/firedrill/agent:0.1.5\n";
+            if form == Form::Suite {
+                self.advice.push(format!(
+                    "{AGENT_DRILLS} need an agent: push its image with `firedrill image --tag \
+                     IMAGE --push`, and repeat this command with `--update --agent-image IMAGE`"
+                ));
+            }
+            return;
+        };
+        self.text += &format!("    agent_image: {}\n", quote(image));
+        if !layout.can_kill() {
+            self.advice.push(format!(
+                "{AGENT_DRILLS} are left out, because no agent can join a pod with `hostNetwork` \
+                 or `shareProcessNamespace`; leave such pods out of `--from`"
+            ));
+        }
     }
 
     /// Names the Service that forwards to a group's port, else one that forwards to none of its ports, because the
@@ -514,8 +565,13 @@ impl Draft {
         self.text += &format!("{mark}groups:\n{lines}{comments}");
     }
 
-    /// Returns the reference to a password. For a cluster, that is a variable, which the user has to set.
-    fn reference(&mut self, Password { component, setting }: Password) -> String {
+    /// Returns the reference to a password. In a cluster without a Secret for it, that is a variable, which the user
+    /// has to set.
+    fn reference(&mut self, password: Password) -> String {
+        let (component, setting) = match password {
+            Password::Secret(path) => return format!("{{kubernetes: {}}}", quote(&path)),
+            Password::Setting { component, setting } => (component, setting),
+        };
         if self.has_compose {
             return format!("{{compose: {}}}", quote(&format!("{component}/{setting}")));
         }

@@ -98,7 +98,7 @@ fn system_without_a_port_is_refused() {
     let error = Draft::new(
         Path::new("s"),
         Form::Drill,
-        &Origin::Namespace("n".into()),
+        &Origin::Cluster { namespace: "n".into(), agent_image: None },
         &[service("worker", "x", &[])],
         None,
     );

@@ -23,6 +23,10 @@ pub use start::{cluster, folder};
 const ETCD: &str = include_str!("../../../../scenarios/kubernetes/manifests/etcd.yaml");
 const ETCD_PROGRAM: &str = "[/usr/local/bin/etcd]";
 
+/// The key of the taint that keeps pods out of a lost zone.
+pub const LOST_ZONE_TAINT: &str =
+    "status-taint.cluster-autoscaler.kubernetes.io/firedrill.zone-lost";
+
 /// Replaces images and programs of the shipped manifests with those of the lab, which has no registry. The lab's etcd
 /// does not sync to disk, because all nodes and the compiler share one disk and no test simulates a power failure.
 const LAB_REPLACEMENTS: [(&str, &str); 4] = [
@@ -85,7 +89,7 @@ impl Cluster {
             let kube_node = text_at(kube_node, "/metadata/name");
             self.kubectl(&format!("uncordon {kube_node}"));
             self.try_kubectl(&format!("taint node {kube_node} maintenance- broken- drill-"));
-            self.try_kubectl(&format!("taint node {kube_node} firedrill.zone-lost-"));
+            self.try_kubectl(&format!("taint node {kube_node} {LOST_ZONE_TAINT}-"));
             self.kubectl(&format!("annotate node {kube_node} firedrill.held-"));
             self.kubectl(&format!("label node {kube_node} firedrill.run-"));
         }
@@ -114,6 +118,22 @@ impl Cluster {
 
     pub fn node(&self, command: &str, kube_node: &str) {
         script("node", &[command, kube_node]).unwrap();
+    }
+
+    /// Lets a node of the lab lose its power. Its cable goes first, or its sockets would close.
+    pub fn power_off(&self, kube_node: &str) {
+        self.node("cut", kube_node);
+        self.node("kill", kube_node);
+    }
+
+    pub fn power_on(&self, kube_node: &str) {
+        self.node("join", kube_node);
+        self.node("start", kube_node);
+    }
+
+    /// Runs a script of the lab, such as `cloudnative-pg`.
+    pub fn run_script(&self, name: &str, arguments: &[&str]) {
+        script(name, arguments).unwrap();
     }
 
     /// Three etcd members in their own namespace. Their data outlives the pods.

@@ -2,18 +2,19 @@
 //! on a used copy of its system, where the earlier drills may be the cause.
 
 use super::launch::Launch;
-use crate::cli::args::Verbosity;
+use super::replan::{has_moving_nodes, plan_again};
+use crate::cli::args::{RunArgs, Verbosity};
 use crate::cli::display::output;
 use crate::cli::error::CliError;
 use crate::cli::terminal;
-use firedrill_report::{CaseReport, RunReport, Status};
+use firedrill_report::{CaseReport, RunReport, Status, plain};
 use firedrill_runner::{Commands, Subscriber};
 
 /// Returns the report of the last attempt, whose notes name the earlier ones. Each attempt gets new `subscribers`.
 pub async fn run(
     launch: Launch<'_>,
     subscribers: impl Fn() -> Vec<Subscriber>,
-    retries: u32,
+    RunArgs { retries, variation, .. }: &RunArgs,
     commands: &mut Commands,
     verbosity: Verbosity,
 ) -> Result<RunReport, CliError> {
@@ -35,7 +36,7 @@ pub async fn run(
         let (trouble, how) = if let Some(trouble) = doubt_on_used_copy(&report) {
             (trouble, "on a new copy of the system".to_string())
         } else if let Some(trouble) = report.reason_to_repeat()
-            && retried < retries
+            && retried < *retries
         {
             retried += 1;
             (trouble, format!("attempt {} of {}", retried + 1, retries + 1))
@@ -46,6 +47,15 @@ pub async fn run(
         if has_begun && drill.scenario.has_runbook() && !drill.scenario.target.is_created() {
             terminal::say("not repeating the drill: its runbook has changed a running system");
             return Ok(report);
+        }
+        if has_begun && !drill.is_trial && has_moving_nodes(&drill) {
+            match plan_again(&drill, variation, None) {
+                Ok(current) => drill = current,
+                Err(reason) => {
+                    terminal::say(&format!("not repeating the drill: {}", plain(&reason)));
+                    return Ok(report);
+                }
+            }
         }
         terminal::data(&output::text_after_events(&report, verbosity))?;
         let number = notes.len() + 1;

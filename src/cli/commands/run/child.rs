@@ -78,7 +78,6 @@ fn run_drill(
         ..Launch::of_run(args, &runner, drill, controller, terminal::show(verbosity), logs)
     };
     let subscribers = || vec![child::announce_folder(args.out.clone()), child::announce_start()];
-    let result =
-        runtime.block_on(attempts::run(launch, subscribers, args.retries, commands, verbosity));
+    let result = runtime.block_on(attempts::run(launch, subscribers, args, commands, verbosity));
     Ok(result.unwrap_or_else(|error| not_run(drill, &error.to_string())))
 }

@@ -10,6 +10,7 @@ mod generators;
 pub mod in_cluster;
 pub mod launch;
 mod not_started;
+mod replan;
 mod results;
 pub mod signals;
 mod suite;

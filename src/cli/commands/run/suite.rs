@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::launch::Launch;
+use super::replan::{check_unchanged, has_moving_nodes, plan_again};
 use super::results::Results;
 use super::{attempts, child};
 use crate::cli::args::run::RunArgs;
@@ -17,10 +18,7 @@ use crate::cli::error::CliError;
 use crate::cli::terminal;
 use firedrill_core::shared_copy::SharedCopy;
 use firedrill_report::{RunReport, plain};
-use firedrill_runner::consent::Programs;
-use firedrill_runner::{
-    Commands, Controller, Overrides, Prepared, not_run, not_tried, notify, read_scenario, refused,
-};
+use firedrill_runner::{Commands, Controller, Prepared, not_run, not_tried, notify, refused};
 use firedrill_suite::child::on_start;
 use firedrill_suite::{Copies, Death, Ended, Pool, Queue, Turn};
 use firedrill_workload::remote::Generators;
@@ -117,11 +115,15 @@ impl Suite<'_> {
         // No other copy may wait, because the drill has chosen its ports before that one started.
         let copy = self.copies.take(index, 0).await;
         let planned = &self.drills[index];
-        let on_copy = match copy.map(|copy| self.plan_for_copy(planned, copy)).transpose() {
-            Ok(on_copy) => on_copy,
-            Err(reason) => return self.give_up(queue, index, &reason).await,
+        let is_first = queue.waiting().count() + 1 == self.drills.len();
+        let drill = &if copy.is_some() || !is_first && has_moving_nodes(planned) {
+            match plan_again(planned, &self.args.variation, copy) {
+                Ok(current) => current,
+                Err(reason) => return self.give_up(queue, index, &reason).await,
+            }
+        } else {
+            planned.clone()
         };
-        let drill = on_copy.as_ref().unwrap_or(planned);
         let runner = crate::cli::runner();
         let show = terminal::show(self.verbosity);
         let launch = Launch {
@@ -134,9 +136,8 @@ impl Suite<'_> {
             let had_nodes = had_nodes.clone();
             vec![on_start(move || had_nodes.store(true, Ordering::Relaxed))]
         };
-        let retries = self.args.retries;
         let result =
-            attempts::run(launch, subscribers, retries, &mut self.commands, self.verbosity).await;
+            attempts::run(launch, subscribers, self.args, &mut self.commands, self.verbosity).await;
         if had_nodes.load(Ordering::Relaxed) {
             queue.confirm_nodes(index);
         }
@@ -180,26 +181,6 @@ impl Suite<'_> {
         self.finish_without_run(queue, index, report).await;
     }
 
-    /// Plans a drill again, with the addresses of its copy. `Err`: why it cannot run.
-    fn plan_for_copy(&self, drill: &Prepared, copy: SharedCopy) -> Result<Prepared, String> {
-        self.check_unchanged(drill)?;
-        let overrides = Overrides { copy: Some(copy), ..self.args.variation.overrides() };
-        let programs = Programs::allowed(true);
-        let file = Path::new(&drill.file);
-        let planned =
-            crate::cli::runner().prepare_repetition(file, &overrides, &programs, drill.plan.seed);
-        planned.map_err(|invalid| invalid.to_string())
-    }
-
-    /// Fails if the files of a drill no longer have the contents that the user has confirmed.
-    fn check_unchanged(&self, drill: &Prepared) -> Result<(), String> {
-        let now = read_scenario(Path::new(&drill.file), &self.args.variation.overrides());
-        if !now.is_ok_and(|now| now.sources.text() == drill.source) {
-            return Err("the scenario's files have changed since the suite began".into());
-        }
-        Ok(())
-    }
-
     /// The command that runs a drill, and the file that gets its standard error. `Err`: why it cannot run.
     fn command(
         &self,
@@ -209,7 +190,7 @@ impl Suite<'_> {
         let args = self.args;
         let file = Path::new(&drill.file);
         // The process reads the files again.
-        self.check_unchanged(drill)?;
+        check_unchanged(drill, &args.variation)?;
         let variation = Variation { seed: Some(drill.plan.seed), ..args.variation.clone() };
         let mut command = child::command(file, &variation, &args.permit, &args.out);
         command.args(self.verbosity.arguments()).arg(format!("--retries={}", args.retries));

@@ -535,7 +535,7 @@ impl Platform for DockerPlatform {
         Some(self)
     }
 
-    fn compose_setting(&self, setting: &str) -> Result<String, Refused> {
+    fn secret(&self, setting: &str) -> Result<String, Refused> {
         let (compose, _) = self.project.as_ref().ok_or(Error::NoComposeFile)?;
         Ok(compose.setting(setting)?)
     }

@@ -5,7 +5,7 @@ mod text;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use super::{defaults, regions, starved};
+use super::{defaults, gentle_kills, regions, starved};
 use crate::claims::requirement::{Drill, Requirement, Subject};
 use crate::data::protection::restores;
 use crate::drill::actions;
@@ -116,6 +116,7 @@ fn judge_cases(
             finding
         };
         let finding = starved::review(check, drill, finding);
+        let finding = gentle_kills::review(check, drill, finding);
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line: check.line, finding, seconds });
     }

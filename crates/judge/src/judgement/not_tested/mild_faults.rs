@@ -23,11 +23,7 @@ pub(super) fn same_address(Pass { run, .. }: &Pass) -> Option<String> {
     nodes(run, Mildness::SameAddress).map(text::same_address)
 }
 
-/// A warning helps a program only to keep its data.
-pub(super) fn gentle_kill(Pass { run, checks_durability, .. }: &Pass) -> Option<String> {
-    if !checks_durability {
-        return None;
-    }
+pub(super) fn gentle_kill(Pass { run, .. }: &Pass) -> Option<String> {
     nodes(run, Mildness::SigtermFirst).map(text::gentle_kill)
 }
 

@@ -23,6 +23,7 @@ use crate::times::analysis::Analysis;
 use crate::{Code, Judgement, RunCheck, Verdict, normal};
 use firedrill_record::history::Record;
 use pass::Pass;
+pub(super) use pass::needs_durability;
 
 pub use traffic::was_felt;
 

@@ -37,7 +37,7 @@ impl<'a> Pass<'a> {
 }
 
 /// Whether a check fails if the system forgets an acknowledged write.
-pub(super) fn needs_durability(check: &RunCheck) -> bool {
+pub(crate) fn needs_durability(check: &RunCheck) -> bool {
     match &check.spec {
         Spec::Linearizable
         | Spec::Counter

@@ -164,7 +164,6 @@ fn each_mildness_has_an_entry() {
         (Mildness::WritesPassStall, "stalled-writes"),
         (Mildness::BufferedWritesPass, "unfelt-limit"),
         (Mildness::StressOutsideLimits, "unfelt-limit"),
-        (Mildness::SigtermFirst, "gentle-kill"),
         (Mildness::SameAddress, "same-address"),
     ] {
         let mut run = run(100, &[]);

@@ -178,8 +178,7 @@ pub fn same_address(nodes: BTreeSet<&NodeId>) -> String {
 
 pub fn gentle_kill(nodes: BTreeSet<&NodeId>) -> String {
     format!(
-        "an end without warning: {} got SIGTERM before SIGKILL, and had time to save data; set \
-         `agent_image`",
+        "an end without warning: {} got SIGTERM before SIGKILL; set `agent_image`",
         names(nodes)
     )
 }

@@ -191,11 +191,13 @@ fn is_unused_after_stop(
     }
 
     let busy_after = busy_at_times(record, later);
-    // Other clients follow a leader, so a node that returns as a follower gets no operation.
+    // Other clients follow a leader, so a node that returns as a follower gets no operation, and only calls that one.
     let is_balanced = record.header.workload.client == "http";
     let has_lost_load = is_balanced && has_answered;
-    let has_lost_callers =
-        serves(busy_before, node) && !serves(&busy_after, node) && !had_only_bursts(record, node);
+    let has_lost_callers = serves(busy_before, node)
+        && !serves(&busy_after, node)
+        && !had_only_bursts(record, node)
+        && !follows_leader(record);
     let has_lost_peers = talks(busy_before, node) && !talks(&busy_after, node);
     (has_lost_load || has_lost_callers || has_lost_peers) && !has_rejoined(record, node, healed)
 }

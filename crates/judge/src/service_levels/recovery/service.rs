@@ -168,7 +168,9 @@ impl<'a> Service<'a> {
             next = self.load.ended_at;
             back.latest = outage.end.at;
         }
-        let mut time = self.downtime(fault, owned.owner.change, outage.start, &back, next, since);
+        // A switchover and an event have no heal, so all their outages are those of the injection.
+        let change = if fault.kind().has_heal() { owned.owner.change } else { since };
+        let mut time = self.downtime(fault, change, outage.start, &back, next, since);
         if owned.role == Role::Excused {
             time.length = time.least;
         }

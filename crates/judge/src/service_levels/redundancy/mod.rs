@@ -293,7 +293,7 @@ impl<'a> Evaluator<'a> {
         let lacks_states = evaluation.rank() == Verdict::Inconclusive && self.has_unknown_member();
         let client =
             if lacks_states { Some(self.record.header.workload.client.as_str()) } else { None };
-        let summary = text::summary(clock, deciding, slowest, self.within, client);
+        let summary = text::summary(self.record, deciding, slowest, self.within, client);
         let mut measured =
             Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
         measured.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);

@@ -5,7 +5,9 @@ use std::time::Duration;
 use super::{FaultResult, MissingMember, RedundancyOutcome};
 use crate::times::member_status::MemberStatuses;
 use crate::{Code, describe};
-use firedrill_record::history::{LoadClock, MemberStatus, Membership, NodeEventKind, Record};
+use firedrill_record::history::{
+    FaultKind, FaultSpan, LoadClock, MemberStatus, Membership, NodeEventKind, Record,
+};
 use firedrill_record::inventory::NodeId;
 use firedrill_text::quantity::Span;
 
@@ -20,7 +22,7 @@ const MAX_EVENTS: usize = 8;
 /// Summarizes all faults. `deciding`: the one that decides; `slowest`: the longest time and its resolution; `client`:
 /// the name of the client, if it cannot determine the state of some member.
 pub fn summary(
-    clock: LoadClock,
+    record: &Record,
     deciding: Option<&FaultResult>,
     slowest: Option<(Duration, Duration)>,
     within: Duration,
@@ -37,14 +39,17 @@ pub fn summary(
     };
     let allowed = Span(within);
     match (deciding, slowest) {
-        (Some(result), _) => line(clock, result, within) + remedy,
-        (None, Some((elapsed, margin))) => format!("{}, allowed {allowed}", back(elapsed, margin)),
+        (Some(result), _) => line(record.clock(), result, within) + remedy,
+        (None, Some((elapsed, margin))) => {
+            format!("{}, allowed {allowed}", back(elapsed, margin, after(&record.faults)))
+        }
         (None, None) => format!("all members caught up within {allowed} of each heal"),
     }
 }
 
 /// Describes a fault and the return of the members after it.
 pub fn line(clock: LoadClock, result: &FaultResult, within: Duration) -> String {
+    let after = after(std::slice::from_ref(result.fault));
     let outcome = match &result.outcome {
         RedundancyOutcome::NotInjected => "it was not injected".into(),
         RedundancyOutcome::NotHealed => "it was not healed".into(),
@@ -56,10 +61,10 @@ pub fn line(clock: LoadClock, result: &FaultResult, within: Duration) -> String 
             let last =
                 last.map(|(member, was)| format!("; the last was {member}, {}", was.describe()));
             let last = last.unwrap_or_default();
-            format!("{}, allowed {}{last}", back(*elapsed, *resolution), Span(within))
+            format!("{}, allowed {}{last}", back(*elapsed, *resolution, after), Span(within))
         }
         RedundancyOutcome::AtMost(most) => {
-            format!("all members caught up at most {} after the heal", ms(*most))
+            format!("all members caught up at most {} {after}", ms(*most))
         }
         RedundancyOutcome::TooShort { left, before_fault } => {
             let until = if *before_fault {
@@ -70,7 +75,7 @@ pub fn line(clock: LoadClock, result: &FaultResult, within: Duration) -> String 
             format!("no figure, with only {} until {until}", ms(*left))
         }
         RedundancyOutcome::NotBack { members, waited } => {
-            not_back(clock, members, *waited, within) + responsibility_note(result)
+            not_back(clock, members, *waited, after, within) + responsibility_note(result)
         }
     };
     format!("{}: {outcome}", describe::fault(result.fault))
@@ -80,6 +85,7 @@ fn not_back(
     clock: LoadClock,
     members: &[MissingMember],
     waited: Duration,
+    after: &str,
     within: Duration,
 ) -> String {
     let names: Vec<&str> = members.iter().map(|lost| lost.member.as_str()).collect();
@@ -104,7 +110,7 @@ fn not_back(
     let each = each.collect::<Vec<_>>().join("; ");
     let waited = ms(waited);
     let within = Span(within);
-    format!("{names} {are} not back {waited} after the heal, allowed {within}: {each}")
+    format!("{names} {are} not back {waited} {after}, allowed {within}: {each}")
 }
 
 /// Says why the system is not responsible for the missing members, or why it is although the heal is not proven.
@@ -158,8 +164,17 @@ pub fn member_events(record: &Record, statuses: &MemberStatuses, member: &NodeId
     lines
 }
 
-fn back(elapsed: Duration, resolution: Duration) -> String {
-    format!("all members caught up {} after the heal", describe::range(elapsed, resolution))
+fn back(elapsed: Duration, resolution: Duration, after: &str) -> String {
+    format!("all members caught up {} {after}", describe::range(elapsed, resolution))
+}
+
+/// Names the moment from which the time after these faults counts.
+fn after(faults: &[FaultSpan]) -> &'static str {
+    if faults.iter().all(|fault| fault.kind() == FaultKind::Switchover) {
+        "after the switchover began"
+    } else {
+        "after the heal"
+    }
 }
 
 fn ms(span: Duration) -> String {

@@ -10,17 +10,18 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kube::Api;
-use kube::api::{Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::cluster::{is_missing, is_missing_or_conflict};
 use crate::changes::controller::PATCH_ATTEMPTS;
-use crate::changes::ownership::{self, MachineSettings};
+use crate::changes::ownership::{self, MachineSettings, Mark};
 use crate::changes::setting::{Lapses, Setting};
 use crate::changes::shared_change::{SharedChange, Turn};
 use crate::error::{ApiError, ChangeError, Subject};
 use crate::objects::Node;
+use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{self, Closed, Power, Taint, TaintEffect};
 use firedrill_host::command::{self, CommandEnv};
 use firedrill_record::inventory::NodeId;
@@ -35,10 +36,11 @@ const LAST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between checks of a Kubernetes node.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The taint that keeps new pods out of a lost zone.
+/// The taint that keeps new pods out of a lost zone. The cluster autoscaler plans new machines as copies of existing
+/// ones, and leaves out only the taints with such a prefix.
 pub(crate) fn lost_zone_taint() -> Taint {
     Taint {
-        key: "firedrill.zone-lost".into(),
+        key: "status-taint.cluster-autoscaler.kubernetes.io/firedrill.zone-lost".into(),
         value: String::new(),
         effect: TaintEffect::NoSchedule,
     }
@@ -136,6 +138,10 @@ pub(crate) struct MachineRequest {
     pub settings: MachineSettings,
     /// The commands for this fault.
     pub command: Option<CommandPair>,
+    /// The zone that the node has lost, if this Kubernetes node is closed for that reason.
+    pub lost_zone: Option<String>,
+    /// Whether the Kubernetes node has joined that zone during its loss.
+    pub has_joined: bool,
 }
 
 impl MachineRequest {
@@ -153,12 +159,8 @@ impl MachineRequest {
         MachineRequest {
             settings: MachineSettings { closed, taints },
             command: if is_node_host { command } else { None },
+            ..MachineRequest::default()
         }
-    }
-
-    /// Whether it keeps new pods out of a lost zone.
-    pub fn closes_zone(&self) -> bool {
-        self.settings.taints.contains(&lost_zone_taint())
     }
 
     /// The combined API settings that all nodes request.
@@ -204,6 +206,49 @@ impl MachineFaults {
             });
             affected.collect()
         };
+        self.apply_pending(api, run, pending).await
+    }
+
+    /// Closes the Kubernetes nodes that have joined the zone which a node has lost. `zones` has all that exist now.
+    pub async fn close_new_machines(
+        &self,
+        api: &Api<Node>,
+        run: &str,
+        node: &NodeId,
+        zones: &BTreeMap<String, String>,
+    ) -> Result<(), ChangeError> {
+        // With this lock, a heal either withdraws the new requests too, or has withdrawn the old ones already.
+        let pending = {
+            let mut all = self.all();
+            let Some(lost) = all.values().find_map(|one| one.request_of(node)?.lost_zone) else {
+                return Ok(());
+            };
+            let mut pending = vec![];
+            for (name, _) in zones.iter().filter(|(_, zone)| **zone == lost) {
+                let machine = all.entry(name.clone()).or_default();
+                if machine.request_of(node).is_some_and(|request| request.lost_zone.is_some()) {
+                    continue;
+                }
+                let request = MachineRequest {
+                    settings: MachineSettings { closed: false, taints: [lost_zone_taint()].into() },
+                    command: None,
+                    lost_zone: Some(lost.clone()),
+                    has_joined: true,
+                };
+                pending.push((name.clone(), machine.clone(), machine.request(node, request)));
+            }
+            pending
+        };
+        self.apply_pending(api, run, pending).await
+    }
+
+    /// Applies new requests. Each has the name of its Kubernetes node, and its number there.
+    async fn apply_pending(
+        &self,
+        api: &Api<Node>,
+        run: &str,
+        pending: Vec<(String, Arc<Machine>, u64)>,
+    ) -> Result<(), ChangeError> {
         let results = pending.iter().map(|(name, machine, change)| async {
             match machine.turn(*change).await {
                 Turn::Done(outcome) => outcome,
@@ -385,6 +430,40 @@ pub(crate) async fn set(
         }
     }
     Err(ChangeError::Conflict(subject()))
+}
+
+/// Tries these settings without changing a Kubernetes node, and returns why the API server refuses them.
+pub(crate) async fn refusal(
+    api: &Api<Node>,
+    name: &str,
+    settings: &MachineSettings,
+) -> Option<ApiError> {
+    let node = api.get(name).await.ok()?;
+    // The injection reports the mark of another run, which may be gone by then.
+    let patch = ownership::machine_patch(&node, "dry-run", settings).ok()??;
+    let dry_run = PatchParams::default().dry_run();
+    let error = api.patch(name, &dry_run, &Patch::Merge(patch)).await.err()?;
+    if is_missing_or_conflict(&error) { None } else { Some(error.into()) }
+}
+
+/// Reverts the changes of this run at each Kubernetes node that has the taint of a lost zone. Returns their names.
+pub(crate) async fn open_lost_zones(
+    api: &Api<Node>,
+    run: &str,
+) -> Result<Vec<String>, ChangeError> {
+    let marked = api.list(&ListParams::default().labels(RUN_LABEL)).await;
+    let marked = marked.map_err(|e| ChangeError::Api(Subject::MarkedMachines, e.into()))?;
+    let mut opened = vec![];
+    for node in marked {
+        let mark = Mark::from_annotations(node.metadata.annotations.as_ref(), run);
+        let name = node.metadata.name.unwrap_or_default();
+        if mark.is_ok_and(|mark| mark.taints.contains(&lost_zone_taint()))
+            && set(api, &name, run, &MachineSettings::default(), |_| ()).await?
+        {
+            opened.push(name);
+        }
+    }
+    Ok(opened)
 }
 
 /// Waits until the cluster reports a Kubernetes node as ready or not ready, and returns how long that took. On a

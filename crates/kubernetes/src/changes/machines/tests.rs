@@ -9,7 +9,8 @@ use crate::drill::fake::Server;
 
 fn requests_for(closed: bool, command: Option<&CommandPair>) -> BTreeMap<String, MachineRequest> {
     let settings = MachineSettings { closed, ..MachineSettings::default() };
-    BTreeMap::from([("n1".to_string(), MachineRequest { settings, command: command.cloned() })])
+    let request = MachineRequest { settings, command: command.cloned(), ..Default::default() };
+    BTreeMap::from([("n1".to_string(), request)])
 }
 
 fn is_closed(server: &Server) -> bool {

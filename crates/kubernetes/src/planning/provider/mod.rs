@@ -6,6 +6,7 @@ mod fences;
 mod outside;
 mod ports;
 mod resources;
+mod secrets;
 mod settings;
 
 use std::any::Any;
@@ -402,6 +403,11 @@ impl Platform for KubernetesPlatform {
         scopes(&self.spec, &which(&self.spec, &self.file))
     }
 
+    fn secret(&self, reference: &str) -> Result<String, Refused> {
+        let which = which(&self.spec, &self.file);
+        Ok(runtime()?.block_on(secrets::read(&self.spec, &which, reference))?)
+    }
+
     fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
         self.survey.spared(loss, self.spec.node_commands.off.is_some())
     }
@@ -563,6 +569,8 @@ fn unsupported_fault(
         let is_dark = condition.is_silent && condition.machine.closed == Closed::Zone;
         Some(if is_dark {
             UnsupportedFault::DarkWithoutAgent
+        } else if condition.stays_down && !condition.is_silent {
+            UnsupportedFault::KeptDownWithoutAgent
         } else {
             UnsupportedFault::NoAgentImage
         })

@@ -61,6 +61,8 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
         shows_logs: scenario.shows_logs(),
         drains: scenario.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Drain(_))),
         has_agent_image: spec.agent_image.is_some(),
+        allows_descheduler: spec.allow_descheduler,
+        secrets: super::secrets::used(scenario, spec),
         grace_period: spec.node_monitor_grace_period,
         leases: scenario
             .groups

@@ -73,6 +73,8 @@ impl Survey {
         }
         all.extend(self.fence_permissions(faults));
         all.extend(self.lease_permissions());
+        all.extend(self.secret_permissions());
+        all.extend(self.descheduler_permissions(faults));
         let mut all = merged(vec![], all);
 
         // Without a use in the scenario, the zones are only shown.
@@ -136,6 +138,17 @@ impl Survey {
         all
     }
 
+    /// The permissions to read the Secrets that the scenario refers to.
+    fn secret_permissions(&self) -> Vec<Permission> {
+        let mut all = vec![];
+        for (namespace, name) in &self.needs.secrets {
+            let get = Permission::new("get", "", "secrets", "for `{kubernetes: SECRET/KEY}`");
+            let get = Permission { names: vec![name.clone()], ..get };
+            all.extend(self.scope_to(namespace, vec![get]));
+        }
+        all
+    }
+
     fn namespace_permissions(
         &self,
         namespace: &NamespaceId,
@@ -190,8 +203,8 @@ impl Survey {
         merged(required, advised)
     }
 
-    /// Checks the permissions. Returns messages about missing optional ones, and fails if others are missing. `role` is
-    /// the name of the suggested role, `image` the agents' image if the drill needs agents.
+    /// Checks the permissions, and that the cluster admits the changes. Returns messages about missing optional
+    /// permissions. `role` is the name of the suggested role, `image` the agents' image if the drill needs agents.
     pub async fn check_permissions(
         &self,
         faults: &[FaultNeeds],
@@ -208,6 +221,7 @@ impl Survey {
             let namespace = namespace.clone();
             return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
         }
+        self.check_machines(&cluster, faults).await?;
         let mut notes = permission_notes(&permissions, &missing_optional, namespace);
         let is_noted = missing_optional.iter().any(|one| one.subresource == "ephemeralcontainers");
         for namespace in self.pods.namespaces() {
@@ -268,7 +282,12 @@ impl Survey {
                 refusal(false, Some(PROCESS_CAPABILITIES)).await.map(|refused| refused.to_string())
             }
         };
-        Ok(reason.map(|reason| format!("kill: processes will be {SIGTERM_FIRST}: {reason}")))
+        Ok(reason.map(|reason| {
+            format!(
+                "kill: processes will be {SIGTERM_FIRST}, so checks that this can decide need \
+                 `accept: [gentle-kill]` for a pass: {reason}"
+            )
+        }))
     }
 }
 

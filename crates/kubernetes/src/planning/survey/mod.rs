@@ -2,6 +2,7 @@
 //! nothing, except that short-lived pods test how traffic can be shaped.
 
 mod access;
+mod machines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -24,7 +25,7 @@ use crate::drill::spared::UsedPods;
 use crate::error::{
     ChangeError, NodeError, RolloutBlocker, SetupError, ShapingError, UnsupportedFault,
 };
-use crate::faults::cluster::SWITCH_OFF_HELP;
+use crate::faults::lost_zones::SWITCH_OFF_HELP;
 use crate::objects::namespace::{ControllerId, NamespaceId};
 use crate::objects::pod::PodState;
 use crate::objects::pod_loss::{default_grace_period, replaces_evicted_pod};
@@ -107,6 +108,10 @@ pub struct Needs {
     /// Whether a fault drains a Kubernetes node.
     pub(crate) drains: bool,
     pub(crate) has_agent_image: bool,
+    /// The target's `allow_descheduler`.
+    pub(crate) allows_descheduler: bool,
+    /// The Secrets that it reads, each with its namespace.
+    pub(crate) secrets: BTreeSet<(NamespaceId, String)>,
     /// The target's `node_monitor_grace_period`.
     pub(crate) grace_period: Option<Span>,
     /// The Leases that name the leaders of groups, each with its group.

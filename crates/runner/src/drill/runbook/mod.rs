@@ -26,6 +26,7 @@ use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_platform::provider::Prepared;
 use firedrill_record::history::Change;
+use firedrill_record::history::Time;
 use firedrill_record::history::runbook::{Phase, Primaries, RunbookFact, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
@@ -146,14 +147,15 @@ impl<'a> Runbooks<'a> {
         if matches!(before, Ok(true)) && matches!(are_closed().await, Ok(true)) {
             self.context.emit(EventKind::Runbook(RunbookFact::OutOfReach(fault.id)));
         }
-        let end = self.context.now() + STOP_DELAY;
-        self.reconciler
-            .states
-            .runbook_commands
-            .lock()
-            .entry(fault.id)
-            .and_modify(|until| *until = end);
+        self.allow_stops_until(fault.id, self.context.now() + STOP_DELAY);
         result
+    }
+
+    /// Sets until when the commands of a fault's steps may stop any node, if it has run one.
+    fn allow_stops_until(&self, fault: u32, end: Time) {
+        if let Some(until) = self.reconciler.states.runbook_commands.lock().get_mut(&fault) {
+            *until = end;
+        }
     }
 
     async fn run_steps(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Failure, Runbooks};
+use super::{Failure, Runbooks, STOP_DELAY};
 use crate::drill::groups::System;
 use crate::error::Abort;
 use firedrill_host::command::quote;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{Phase, StepRecord};
-use firedrill_record::history::{Change, Evidence};
+use firedrill_record::history::{Change, Evidence, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{RunnableCommand, Switchover};
 use firedrill_scenario::plan::PlannedFault;
@@ -40,7 +40,13 @@ impl Runbooks<'_> {
         let proof = async {
             self.run(fault, Phase::Switchover).await?;
             match leader {
-                Some((system, old)) => self.await_move(fault.id, spec, system, old).await,
+                Some((system, old)) => {
+                    // A step may only ask an operator, which restarts the old leader later.
+                    self.allow_stops_until(fault.id, Time(u64::MAX));
+                    let proof = self.await_move(fault.id, spec, system, old).await;
+                    self.allow_stops_until(fault.id, self.context.now() + STOP_DELAY);
+                    proof
+                }
                 None => {
                     Ok(failing.ok_or("each `until` succeeded even before the first step".into()))
                 }

@@ -455,12 +455,16 @@ pub struct Kubernetes {
     #[serde(default = "ready_default")]
     pub ready: Ready,
     /// The agent's image, as the Kubernetes nodes pull it. Build it with `firedrill image`. Required for network
-    /// faults, crashes and pauses. Without it, `kill` is less abrupt.
+    /// faults, crashes, pauses and `replace: false`. Without it, `kill` begins with SIGTERM.
     pub agent_image: Option<String>,
     /// Commands for faults that the Kubernetes API does not support: `machine-off`, `machine-cut`, and
     /// `datacenter-loss` with `how: nodes`.
     #[serde(default)]
     pub node_commands: NodeCommands,
+    /// Whether faults may taint or cordon Kubernetes nodes although the cluster has a descheduler, which then evicts
+    /// the pods of all teams from them. Default: false.
+    #[serde(default)]
+    pub allow_descheduler: bool,
     /// How long the cluster takes to notice that a Kubernetes node is lost. A silent pod stays ready for this time.
     /// Default: that of the cluster's version, 50s since 1.32 and 40s before.
     pub node_monitor_grace_period: Option<Span>,

@@ -5,12 +5,15 @@ use super::{
     Drill, MARGIN, Rank, SECONDS_AROUND_FAULTS, START, recovery_after_fault, recovery_during_fault,
     redundancy,
 };
-use crate::draft::Layout;
 use crate::draft::recognize::{DraftGroup, Importance, used_databases};
+use crate::draft::{GENTLE_KILL_COMMENT, Layout};
 use crate::{file_name_of, quote};
 
 /// The ends of the drills' names, after that of the group.
-pub(super) const SUFFIXES: [&str; 4] = ["-crashes", "-machine-dies", "-hangs", "-replaced"];
+pub(super) const SUFFIXES: [&str; 5] =
+    ["-crashes", "-machine-dies", "-hangs", "-replaced", DELETED_SUFFIX];
+/// The end of the name of the drill that replaces the crash in a cluster without an agent.
+pub(super) const DELETED_SUFFIX: &str = "-is-deleted";
 /// What a description promises if the group has no spare.
 pub(super) const WITHOUT_SPARE: &str = "The service returns with it";
 /// What it promises if it has one.
@@ -43,7 +46,14 @@ const OWN_COPY: u32 = 10;
 /// Returns the drills that apply to a group.
 pub(super) fn of(layout: &Layout, group: &DraftGroup) -> Vec<Drill> {
     let drills = GroupDrills { layout, group, failover: layout.failover(group) };
-    let mut all = vec![drills.crash(), drills.silent_death(), drills.replacement()];
+    if !layout.can_kill() {
+        return vec![drills.deletion(), drills.replacement()];
+    }
+    let mut all = vec![drills.crash()];
+    if group.accepts_agents() {
+        all.push(drills.silent_death());
+    }
+    all.push(drills.replacement());
     if drills.is_dependency() {
         all.push(drills.hang());
     }
@@ -80,12 +90,24 @@ impl GroupDrills<'_> {
         self.drill("-crashes", Rank::Crash, question)
     }
 
+    /// The new pod comes at once, so nothing has to take over.
+    fn deletion(&self) -> Drill {
+        let fault = format!("{{kill: {{nodes: {}}}}}", self.layout.victim(self.group));
+        let question = Question {
+            event: format!("{} is deleted by force", self.member()),
+            outcome: "The service returns",
+            faults: format!("faults: [{{at: {START}s, for: {DEATH}s, inject: {fault}}}]\n"),
+            checks: recovery_after_fault(self.start_limit()),
+            seconds: DEATH,
+        };
+        self.drill(DELETED_SUFFIX, Rank::Crash, question)
+    }
+
     fn silent_death(&self) -> Drill {
         let limit = self.layout.limit_of_silence(self.group);
         let event = "dies with its machine, which closes nothing";
         let question = self.kill(event, ", silent: true", limit);
-        let drill = self.drill("-machine-dies", Rank::SilentDeath, question);
-        Drill { waits_for_agent: !self.group.accepts_agents(), ..drill }
+        self.drill("-machine-dies", Rank::SilentDeath, question)
     }
 
     /// `limit`: the time in which a spare takes over.
@@ -97,7 +119,7 @@ impl GroupDrills<'_> {
             format!("faults: [{{at: {START}s, for: {seconds}s, {heal}inject: {fault}}}]\n");
         let event = format!("{} {event}", self.member());
         if let Some(limit) = limit {
-            let checks = recovery_during_fault(limit);
+            let checks = self.setting_comment() + &recovery_during_fault(limit);
             return Question { event, outcome: WITH_SPARE, faults, checks, seconds };
         }
         let mut checks = recovery_after_fault(self.start_limit());
@@ -127,6 +149,7 @@ impl GroupDrills<'_> {
         );
         let mut checks = recovery_after_fault(CALLER_LIMIT);
         if let Some(limit) = limit {
+            checks += &self.setting_comment();
             checks += &format!(
                 "  # During the last hang, users may get errors for {limit}s.\n  \
                  - recovery: {{within: {limit}s, fault: {}}}\n",
@@ -140,9 +163,7 @@ impl GroupDrills<'_> {
             checks,
             seconds: until + SHORT_HANG + long_hang - START,
         };
-        let drill = self.drill("-hangs", Rank::Hang, question);
-        // The engine freezes a container, but only an agent can freeze a pod.
-        Drill { waits_for_agent: !self.layout.is_compose, ..drill }
+        self.drill("-hangs", Rank::Hang, question)
     }
 
     /// The section `faults` that replaces each member.
@@ -171,8 +192,9 @@ impl GroupDrills<'_> {
             }
             Some(Failover { handover, crash, .. }) => {
                 let checks = format!(
-                    "  # Users may get errors for {limit}s at each member. Lower it to what you \
+                    "{}  # Users may get errors for {limit}s at each member. Lower it to what you \
                      promise.\n  - recovery: {{within: {limit}s}}\n",
+                    self.setting_comment(),
                     limit = handover.unwrap_or(crash)
                 );
                 (WITH_SPARE, checks, Rank::ReplacementOfDependency)
@@ -195,7 +217,8 @@ impl GroupDrills<'_> {
         };
         let faults = self.replacement_faults();
         let start = if self.layout.is_compose { OWN_COPY } else { 0 };
-        let seconds = start + size * DOWN + (size - 1) * PAUSE;
+        let shutdown = self.failover.map_or(0, |failover| failover.shutdown);
+        let seconds = start + shutdown + size * DOWN + (size - 1) * PAUSE;
         self.drill("-replaced", rank, Question { event, outcome, faults, checks, seconds })
     }
 
@@ -208,8 +231,15 @@ impl GroupDrills<'_> {
             body: format!("{faults}checks:\n{checks}{redundancy}{}", self.accept(rank)),
             seconds: seconds + SECONDS_AROUND_FAULTS,
             rank,
-            waits_for_agent: false,
             is_in_gate: false,
+        }
+    }
+
+    /// Names the settings of the product that its failover waits for.
+    fn setting_comment(&self) -> String {
+        match self.failover.and_then(|failover| failover.settings) {
+            Some(settings) => format!("  # By default, {settings}.\n"),
+            None => String::new(),
         }
     }
 
@@ -258,6 +288,10 @@ impl GroupDrills<'_> {
         if ends_group && self.group.name != entry.name && !(is_kill && self.is_main_store()) {
             comments += "# Reads may go on without it.\n";
             codes.push("cached-reads");
+        }
+        if is_kill && !self.layout.can_kill() {
+            comments += GENTLE_KILL_COMMENT;
+            codes.push("gentle-kill");
         }
         if codes.is_empty() {
             return String::new();

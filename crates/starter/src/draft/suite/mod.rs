@@ -35,8 +35,6 @@ blast_radius: {nodes: 1}
 check_data: true
 ";
 
-/// The folder of the drills that need an agent which the base does not have yet.
-pub const AGENT_FOLDER: &str = "with-agent";
 /// When the first fault of a drill begins, in seconds.
 const START: u32 = 5;
 /// The seconds of load before a drill's faults and after them.
@@ -80,29 +78,20 @@ struct Drill {
     /// How long it takes on a healthy system.
     seconds: u32,
     rank: Rank,
-    /// Whether it needs an agent that the base does not have.
-    waits_for_agent: bool,
     /// Whether it runs for each pull request.
     is_in_gate: bool,
 }
 
 impl Drill {
-    /// Its path from the folder of the base.
     fn path(&self) -> String {
-        let file = format!("{}.yaml", self.name);
-        if self.waits_for_agent { format!("{AGENT_FOLDER}/{file}") } else { file }
+        format!("{}.yaml", self.name)
     }
 
     /// `base` is the name of the base's file.
     fn text(&self, base: &str) -> String {
-        let head = if self.waits_for_agent {
-            let base = quote(&format!("../{base}"));
-            format!("# Runs with the suite as soon as the base has `agent_image`.\nextends: {base}")
-        } else {
-            format!("extends: {}", quote(base))
-        };
         format!(
-            "{head}\ndescription: {}\nlabels: {{tier: {}}}\n{}",
+            "extends: {}\ndescription: {}\nlabels: {{tier: {}}}\n{}",
+            quote(base),
             quote(&self.description),
             if self.is_in_gate { "pr" } else { "nightly" },
             self.body
@@ -148,8 +137,6 @@ fn drills(layout: &Layout) -> Vec<Drill> {
         groups.iter().flat_map(|group| group_drills::of(layout, group)).collect();
     drills.extend(start_order::drill(layout));
     drills.extend(zones::drills(layout));
-    // No setting gives an agent to a container in the host's network.
-    drills.retain(|drill| !(drill.waits_for_agent && layout.is_compose));
     choose_gate(&mut drills, groups.len() as u32);
     drills
 }
@@ -157,7 +144,7 @@ fn drills(layout: &Layout) -> Vec<Drill> {
 /// Chooses the drills for pull requests: those that find most, as long as they fit into the time of the gate. That
 /// grows with the system, so that a small one has a short gate.
 fn choose_gate(drills: &mut [Drill], group_count: u32) {
-    let mut candidates: Vec<_> = drills.iter_mut().filter(|one| !one.waits_for_agent).collect();
+    let mut candidates: Vec<_> = drills.iter_mut().collect();
     let kills = candidates.iter().filter(|one| matches!(one.rank, Rank::Crash | Rank::SilentDeath));
     let of_kills: u32 = kills.map(|drill| drill.seconds).sum();
     let mut seconds_left = GATE_SECONDS_MAX.min(of_kills + group_count * GATE_SECONDS_PER_GROUP);

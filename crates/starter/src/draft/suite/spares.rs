@@ -17,14 +17,23 @@ pub(super) struct Failover {
     pub silence: u32,
     /// After a graceful stop. `None`: the members are equals, so that users need not notice it.
     pub handover: Option<u32>,
+    /// How long the graceful stop of the leader may take, if that is long.
+    pub shutdown: u32,
+    /// The product's settings that the limits allow for, with their defaults.
+    pub settings: Option<&'static str>,
 }
 
 impl Failover {
     /// A proxy notices a closed port at once, and a silent server after a time-out or three health checks.
-    const STATELESS: Failover = Failover { crash: 10, silence: 20, handover: None };
+    const STATELESS: Failover =
+        Failover { crash: 10, silence: 20, handover: None, shutdown: 0, settings: None };
 
-    const fn of_leader(seconds: u32, handover: u32) -> Failover {
-        Failover { crash: seconds, silence: seconds, handover: Some(handover) }
+    fn of_leader(seconds: u32, handover: u32) -> Failover {
+        Failover { crash: seconds, silence: seconds, handover: Some(handover), ..Self::STATELESS }
+    }
+
+    fn because(self, settings: &'static str) -> Failover {
+        Failover { settings: Some(settings), ..self }
     }
 }
 
@@ -54,12 +63,14 @@ impl Layout<'_> {
             return None;
         }
         Some(match group.product() {
-            // `electionTimeoutMillis` is 10 s.
-            Some(Product::MongoDb) => Failover::of_leader(30, 15),
-            // `net_ticktime` is 60 s.
-            Some(Product::RabbitMq) => Failover { silence: 90, ..Failover::of_leader(30, 15) },
-            // Kafka's `zookeeper.session.timeout.ms` is 18 s, and a client's request may take 30 s.
-            Some(Product::Kafka) | None => Failover::of_leader(60, 15),
+            Some(Product::MongoDb) => {
+                Failover::of_leader(30, 15).because("MongoDB's `electionTimeoutMillis` is 10 s")
+            }
+            Some(Product::RabbitMq) => Failover { silence: 90, ..Failover::of_leader(30, 15) }
+                .because("RabbitMQ's `net_ticktime` is 60 s"),
+            Some(Product::Kafka) => Failover::of_leader(60, 15)
+                .because("Kafka's sessions time out after up to 18 s, and its requests after 30 s"),
+            None => Failover::of_leader(60, 15),
         })
     }
 
@@ -74,26 +85,42 @@ impl Layout<'_> {
         let has_majority = group.size() >= 3;
         let has_sentinel = group.has(|one| one.sidecar_ports.contains(&SENTINEL_PORT))
             || self.groups.iter().any(|other| other.has(|one| one.mentions("sentinel")));
-        match client {
-            // The election time-out is 1 s, and a request may take 7 s.
-            "etcd" if has_majority => Some(Failover::of_leader(15, 10)),
-            // Sentinel's `down-after-milliseconds` is 30 s, and 60 s in Bitnami's images. A stop hands nothing over.
-            "redis" if has_sentinel => Some(Failover::of_leader(75, 75)),
-            // `cluster-node-timeout` is 15 s. Three members are only the primaries.
+        let is_cloudnative_pg = group.has(|one| one.labels.contains_key("cnpg.io/cluster"));
+        Some(match client {
+            "etcd" if has_majority => Failover::of_leader(15, 10)
+                .because("etcd's `--election-timeout` is 1 s, and a request may take 7 s"),
+            "redis" if has_sentinel => Failover::of_leader(75, 75).because(
+                "Sentinel's `down-after-milliseconds` is 30 s, or 60 s in Bitnami's images, also \
+                 after a stop",
+            ),
+            // Three members are only the primaries.
             "redis" if mentions("cluster") && group.size() >= 6 => {
-                Some(Failover::of_leader(30, 30))
+                Failover::of_leader(30, 30).because("Redis's `cluster-node-timeout` is 15 s")
             }
-            // Galera's `evs.suspect_timeout` is 5 s.
             "mysql" if has_majority && mentions("galera wsrep xtradb pxc") => {
-                Some(Failover::of_leader(30, 15))
+                Failover::of_leader(30, 15).because("Galera's `evs.suspect_timeout` is 5 s")
             }
-            // Patroni's `ttl` is 30 s.
-            "postgres" if mentions("patroni spilo repmgr stolon autoctl") => {
-                Some(Failover::of_leader(60, 30))
+            // The limit of the handover is that time-out, and then the limit of a crash.
+            "postgres" if is_cloudnative_pg => Failover {
+                silence: 120,
+                shutdown: 180,
+                ..Failover::of_leader(60, 240)
             }
-            // An operator moves this label.
-            _ if group.leader_label().is_some() => Some(Failover::of_leader(60, 30)),
-            _ => None,
-        }
+            .because(
+                "CloudNativePG fails over 30 s after a crash, and 60 s after a hang. At a stop, \
+                     it may refuse new connections for its `smartShutdownTimeout` of 180 s",
+            ),
+            "postgres" if mentions("repmgr") => Failover::of_leader(120, 120).because(
+                "repmgr waits for 6 `reconnect_attempts` with a `reconnect_interval` of 10 s, also \
+                 after a stop",
+            ),
+            "postgres" if mentions("patroni spilo") => {
+                Failover::of_leader(60, 30).because("Patroni's `ttl` is 30 s")
+            }
+            // An operator moves that label.
+            _ if group.leader_label().is_some() => Failover::of_leader(60, 30),
+            "postgres" if mentions("stolon autoctl") => Failover::of_leader(60, 30),
+            _ => return None,
+        })
     }
 }

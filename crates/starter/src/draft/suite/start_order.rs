@@ -15,10 +15,10 @@ const STEPS_MAX: usize = 3;
 /// The limit in seconds. It allows for those delays, and for the election of a leader.
 const LIMIT: u32 = 120;
 
-/// `None`: the system is a single node.
+/// `None`: the system is a single node, or nothing can keep its pods down.
 pub(super) fn drill(layout: &Layout) -> Option<Drill> {
     let size: u32 = layout.drilled_groups().iter().map(|group| group.size()).sum();
-    if size < 2 {
+    if size < 2 || !layout.can_kill() {
         return None;
     }
     let mut body = "blast_radius: null\nfaults:\n".to_string();
@@ -49,7 +49,6 @@ pub(super) fn drill(layout: &Layout) -> Option<Drill> {
         body,
         seconds: seconds + SECONDS_AROUND_FAULTS,
         rank: Rank::StartOrder,
-        waits_for_agent: false,
         is_in_gate: false,
     })
 }

@@ -16,7 +16,7 @@ fn compose() -> Origin {
 
 impl Files for ExistingSuite {
     fn read(&self, _: &Path, _: usize) -> Result<String, String> {
-        Ok(self.base.replace("# agent_image", "agent_image"))
+        Ok(self.base.clone())
     }
 
     fn real_path(&self, path: &Path) -> Option<PathBuf> {
@@ -184,16 +184,54 @@ fn zone_is_lost_if_each_of_its_groups_has_a_spare_outside() {
     assert_eq!(ExistingSuite::of(&compose(), &all).having("datacenter-loss"), ["zone-b-is-lost"]);
 }
 
-#[test]
-fn suite_on_kubernetes_keeps_pods_down_and_sets_the_agent_s_drills_apart() {
-    let selection = Some(("statefulset", "cache-redis-node".into()));
+fn cluster(agent_image: Option<&str>) -> Origin {
+    Origin::Cluster { namespace: "chat".into(), agent_image: agent_image.map(String::from) }
+}
+
+/// A component as a StatefulSet in two zones.
+fn pods(component: Component) -> Component {
+    let selection = Some(("statefulset", component.name.clone()));
     let machine_zones = ["a".into(), "b".into()].into();
-    let all = [Component { selection, machine_zones, ..bitnami_redis() }];
-    let suite = ExistingSuite::of(&Origin::Namespace("chat".into()), &all);
+    Component { selection, machine_zones, ..with_agent(component) }
+}
+
+#[test]
+fn suite_with_an_agent_keeps_pods_down_and_loses_a_zone() {
+    let suite = ExistingSuite::of(&cluster(Some("agent:1")), &[pods(bitnami_redis())]);
     suite.assert_has("cache-redis-node-crashes", &["/leader, replace: false", "within: 75s"]);
-    let with_agent = ["cache-redis-node-hangs", "cache-redis-node-machine-dies", "zone-is-lost"];
-    assert_eq!(suite.having("../base.yaml"), with_agent.map(|name| format!("with-agent/{name}")));
-    suite.assert_has("with-agent/zone-is-lost", &["cache-redis-node/leader}", "within: 135s"]);
+    suite.assert_has("zone-is-lost", &["cache-redis-node/leader}", "within: 135s"]);
+    assert_eq!(suite.having("gentle-kill"), [""; 0]);
+}
+
+#[test]
+fn suite_without_an_agent_only_deletes_pods_until_an_update_has_one() {
+    let all = [pods(bitnami_redis())];
+    let suite = ExistingSuite::of(&cluster(None), &all);
+    assert_eq!(suite.having(""), ["cache-redis-node-is-deleted", "cache-redis-node-replaced"]);
+    assert_eq!(suite.having("gentle-kill"), ["cache-redis-node-is-deleted"]);
+    let on_host = [Component { accepts_agent: false, ..all[0].clone() }];
+    assert_eq!(ExistingSuite::of(&cluster(Some("agent:1")), &on_host).drills, suite.drills);
+
+    let update = suite.update(Path::new(BASE), &cluster(Some("agent:1")), &all).unwrap();
+    assert_eq!(update.additions, ["target.kubernetes.agent_image: \"agent:1\""]);
+    assert_eq!(update.drills.len(), 5, "{:?}", paths(&update));
+    let reason = "cache-redis-node-is-deleted.yaml: cache-redis-node-crashes asks more";
+    assert_eq!(update.obsolete, [reason]);
+    let edited = ExistingSuite { base: update.base, ..suite };
+    assert_eq!(edited.update(Path::new(BASE), &cluster(None), &all).unwrap().drills, update.drills);
+}
+
+#[test]
+fn limits_allow_for_the_product_s_defaults_and_name_them() {
+    let database = |image| pods(Component { replicas: 3, ..service("pg", image, &[5432]) });
+    let suite = ExistingSuite::of(&cluster(Some("agent:1")), &[database("postgresql-repmgr")]);
+    suite.assert_has("pg-crashes", &["within: 120s", "`reconnect_attempts`"]);
+    suite.assert_has("pg-replaced", &["within: 120s"]);
+
+    let labels = [("cnpg.io/cluster".into(), "pg".into())].into();
+    let suite =
+        ExistingSuite::of(&cluster(None), &[Component { labels, ..database("postgresql") }]);
+    suite.assert_has("pg-replaced", &["within: 240s", "`smartShutdownTimeout`", "tier: nightly"]);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::group_drills::{SUFFIXES, WITH_SPARE, WITHOUT_SPARE};
+use super::group_drills::{DELETED_SUFFIX, SUFFIXES, WITH_SPARE, WITHOUT_SPARE};
 use super::{Drill, drills, start_order, zones};
 use crate::draft::recognize::DraftGroup;
 use crate::draft::{
@@ -65,9 +65,10 @@ impl ExistingSuite {
         origin: &Origin,
         components: &[Component],
     ) -> Result<Update, UpdateError> {
+        let old = Editor::new(&self.base).map_err(UpdateError::Syntax)?;
+        let origin = &with_agent_of(&old, origin);
         let system = System::new(origin, components);
         let kind = if system.is_compose { "docker" } else { "kubernetes" };
-        let old = Editor::new(&self.base).map_err(UpdateError::Syntax)?;
         if old.keys(&["target", kind]).is_empty() {
             return Err(UpdateError::OtherTarget(kind));
         }
@@ -151,12 +152,26 @@ impl ExistingSuite {
     }
 }
 
+/// Gives a cluster the image of the agent that the base has, if any.
+fn with_agent_of(base: &Editor, origin: &Origin) -> Origin {
+    let mut origin = origin.clone();
+    if let Origin::Cluster { agent_image, .. } = &mut origin
+        && let Some(image) = base.scalar(&["target", "kubernetes", "agent_image"])
+    {
+        *agent_image = Some(image.into());
+    }
+    origin
+}
+
 fn stem(path: &str) -> &str {
     Path::new(path).file_stem().and_then(|stem| stem.to_str()).unwrap_or_default()
 }
 
 /// Why the drill with this name and this text is obsolete.
 fn obsolescence(name: &str, text: &str, current: &[Drill], layout: &Layout) -> Option<String> {
+    if !layout.can_kill() && text.contains("replace: false") {
+        return Some("`replace: false` needs `agent_image`".into());
+    }
     if name == start_order::NAME {
         let groups = layout.drilled_groups();
         let missing = groups.iter().find(|one| !text.contains(&format!("{}/all", one.name)))?;
@@ -182,9 +197,12 @@ fn obsolescence(name: &str, text: &str, current: &[Drill], layout: &Layout) -> O
     if layout.groups.iter().all(|one| one.name != group) {
         return Some(format!("{group} is no longer a group of its own"));
     }
-    let successor = format!("{group}-replaced");
-    let is_replaced = name.ends_with(RESTARTS) && current.iter().any(|one| one.name == successor);
-    is_replaced.then(|| format!("{successor} asks more"))
+    let successor = match &name[group.len()..] {
+        RESTARTS => format!("{group}-replaced"),
+        DELETED_SUFFIX => format!("{group}-crashes"),
+        _ => return None,
+    };
+    current.iter().any(|one| one.name == successor).then(|| format!("{successor} asks more"))
 }
 
 /// Takes the group to which the base sends the load as the entry.
@@ -255,6 +273,7 @@ impl Base {
         }
         let services = system.services.iter().map(|one| one.name.as_str());
         self.extend(&["target", kind, "services"], services.collect());
+        self.copy(new, &["target", kind, "agent_image"], None);
         self.copy(new, &["target", kind, "zone_label"], None);
         for node in new.keys(&["target", kind, "zones"]) {
             let comment =

@@ -33,6 +33,7 @@ pub(super) fn drills(layout: &Layout) -> Vec<Drill> {
     let all = layout.zones();
     let mut zones = all.clone();
     zones.retain(|zone| layout.group_without_spare(zone).is_none());
+    zones.retain(|zone| layout.groups_in(zone).iter().all(|group| group.accepts_agents()));
     if layout.is_compose {
         let of_zone = |zone: &&str| {
             let name = format!("zone-{}", file_name_of(zone));
@@ -77,7 +78,6 @@ fn drill(layout: &Layout, name: &str, subject: &str, zone: &str, groups: &[&Draf
         body,
         seconds: seconds + SECONDS_AROUND_FAULTS,
         rank: Rank::ZoneLoss,
-        waits_for_agent: !groups.iter().all(|group| group.accepts_agents()),
         is_in_gate: false,
     }
 }
