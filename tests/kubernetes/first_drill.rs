@@ -39,13 +39,16 @@ mod long {
             let text = text.replace(" chat", &format!(" {}", members.namespace));
             text.replace("registry.example.com/firedrill/agent:0.1.5", &members.cluster.image)
         };
+        // The test has no terminal on which it could confirm the drill.
+        let mut confirmed = members.as_admin("");
+        confirmed.env("CI", "true");
         for block in manual::blocks(page, "Drill a Deployment") {
             match block {
                 // The lab has no registry. Its nodes have the agent's image.
                 Block::Command { line, .. } if line.ends_with("--push") => {}
                 Block::Command { line, output } => match adapt(&line).strip_prefix("kubectl ") {
                     Some(arguments) => drop(members.cluster.kubectl(arguments)),
-                    None => drop(manual::run(home, &members.as_admin(""), &adapt(&line), &output)),
+                    None => drop(manual::run(home, &confirmed, &adapt(&line), &output)),
                 },
                 Block::Yaml(target) if target.starts_with("target:") => {
                     for block in manual::blocks(page, "Drill a Compose project") {

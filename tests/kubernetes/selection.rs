@@ -40,7 +40,8 @@ fn prepare(cluster: &'static Cluster, fault: &str) -> Members {
     let text = members.home.read("s.yaml").replace("selector: app=etcd", "deployment: web");
     let (text, _) = text.split_once("checks:").unwrap();
     // The stores are independent, so only the effect on the pods is checked.
-    members.home.write("s.yaml", &format!("{text}checks: [{{availability: {{at_least: 1%}}}}]\n"));
+    let checks = "checks: [{availability: {at_least: 1%}}, {lost-writes: null}]";
+    members.home.write("s.yaml", &format!("{text}{checks}\n"));
     members
 }
 

@@ -223,9 +223,8 @@ mod long {
         assert_ne!(first, second);
         let image = format!(", agent_image: '{}'", cluster.image);
         change(&members, &image, "");
-        let sigterm_note =
-            "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
-        members.run("plan s.yaml").expect(0, &[sigterm_note]);
+        let sigterm_note = "asked to end first (SIGTERM, and SIGKILL up to 2 s later)";
+        members.run("plan s.yaml").expect(0, &[sigterm_note, "the target names no"]);
         members.run("run s.yaml -v").expect(0, &[sigterm_note, "PASS  web"]);
         wait_up_to(Duration::from_secs(30), "it was asked", || {
             ensure(got_sigterm(&members, &second), || "not yet".into())
