@@ -225,7 +225,8 @@ mod long {
         change(&members, &image, "");
         let sigterm_note = "asked to end first (SIGTERM, and SIGKILL up to 2 s later)";
         members.run("plan s.yaml").expect(0, &[sigterm_note, "the target names no"]);
-        members.run("run s.yaml -v").expect(0, &[sigterm_note, "PASS  web"]);
+        // The pod has a volume of its host.
+        members.run("run s.yaml -v").expect(3, &[sigterm_note, "had time to hand over"]);
         wait_up_to(Duration::from_secs(30), "it was asked", || {
             ensure(got_sigterm(&members, &second), || "not yet".into())
         });

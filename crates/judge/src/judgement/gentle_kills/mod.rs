@@ -26,7 +26,9 @@ const ENDPOINT_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns the finding of a check, or a doubt in its place.
 pub(super) fn review(check: &RunCheck, drill: Drill, finding: Finding) -> Finding {
+    // Except for those of data, the default checks set no limit that the signal could help to meet.
     let is_exempt = check.accepts_gentle_kill
+        || check.is_default && !needs_durability(check)
         || check.subject() == Subject::Results
         || matches!(check.spec, Spec::NodeDeaths(_));
     let mut kills: Vec<&MildFault> =
