@@ -19,8 +19,8 @@ pub(crate) enum NodeError {
     )]
     NoController { pod: String },
     #[error(
-        "its containers see each other's processes (`shareProcessNamespace`), so that nobody could \
-         tell its own from theirs"
+        "its containers see each other's processes (`shareProcessNamespace`), so an agent cannot \
+         select those of one; turn that field off, or use a fault that deletes the pod"
     )]
     SharedProcesses,
     #[error(

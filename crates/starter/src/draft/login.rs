@@ -69,9 +69,17 @@ impl Component {
         self.login_in_url(server).or_else(|| self.login_in_variables(server, client))
     }
 
-    /// Reads a URL such as `postgresql://USER:PASSWORD@HOST/DATABASE`.
+    /// Whether it gets this key of a Secret. One to which no variable refers is mounted, with all its keys.
+    fn receives(&self, key: &SecretKey) -> bool {
+        let mut used = self.secret_variables.values();
+        used.clone().all(|other| other.secret != key.secret) || used.any(|other| other == key)
+    }
+
+    /// Reads a URL such as `postgresql://USER:PASSWORD@HOST/DATABASE`. Takes none if there are several users, because
+    /// one of them may be an administrator.
     fn login_in_url(&self, server: &Component) -> Option<Login> {
-        self.secrets.iter().find_map(|(key, text)| {
+        let received = self.secrets.iter().filter(|(key, _)| self.receives(key));
+        let mut logins = received.filter_map(|(key, text)| {
             let (user, password) = url::login(text)?;
             let address = text[url::credentials(text)?.end + 1..].trim_end();
             let (hosts, path) = address.split_once('/').unwrap_or((address, ""));
@@ -86,7 +94,9 @@ impl Component {
                 database: Some(database.to_string()).filter(|name| !name.is_empty()),
                 password: self.password_at(plain.next().map_or(key, |(plain, _)| plain)),
             })
-        })
+        });
+        let first = logins.next()?;
+        logins.all(|other| other.user == first.user).then_some(first)
     }
 
     /// Reads variables such as `DB_USER` and `DB_PASSWORD`, or else the other keys in the Secret of the password.
@@ -154,6 +164,15 @@ mod tests {
         assert_eq!(client(&[url], &[("DATABASE_URL", "@uri")]), "me rooms app/uri");
         assert_eq!(client(&[url, ("password", "p@ss")], &[]), "me rooms app/password");
         assert_eq!(client(&[("uri", "postgresql://me:pw@other/pg")], &[("DB_HOST", "pg")]), "");
+    }
+
+    #[test]
+    fn url_of_another_user_is_not_taken() {
+        let urls =
+            [("admin", "postgresql://postgres:a@pg/postgres"), ("uri", "postgresql://me:b@pg/x")];
+        assert_eq!(client(&urls, &[("DATABASE_URL", "@uri")]), "me x app/uri");
+        assert_eq!(client(&urls, &[("DATABASE_URL", "@uri"), ("ADMIN_URL", "@admin")]), "");
+        assert_eq!(client(&urls, &[]), "");
     }
 
     #[test]

@@ -22,8 +22,9 @@ pub fn could_answer(nodes: BTreeSet<&NodeId>) -> String {
 
 fn doubt(nodes: BTreeSet<&NodeId>, action: &str) -> String {
     format!(
-        "; but {} got SIGTERM before SIGKILL, and had time to {action}: set `agent_image` for a \
-         real kill, or if you mean a forced deletion, add `accept: [gentle-kill]`",
+        "; but {} got SIGTERM before SIGKILL, and had time to {action}: a real kill needs \
+         `agent_image`, and a pod that admits its agent; if you mean a forced deletion, add \
+         `accept: [gentle-kill]`",
         shorten::list(nodes, NAMES_MAX)
     )
 }
