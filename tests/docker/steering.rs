@@ -53,7 +53,8 @@ fn game_day_is_improvised_repaired_by_hand_and_written_up() {
     browser.args([control.link(), Api::of(&mut drill, "watch").link()]);
     browser.args(["n1", "n2"].map(|node| nodes.container(node)));
     assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
-    drill.end().expect(0, &["people ended fault 2", "time to mitigate"]);
+    drill.wait_for("the page shows the report");
+    drill.interrupt().expect(0, &["people ended fault 2", "time to mitigate"]);
     nodes.assert_no_run_containers();
 
     home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
@@ -65,6 +66,46 @@ fn game_day_is_improvised_repaired_by_hand_and_written_up() {
     assert_eq!(steps.len(), 2, "{text}");
     home.write("tonight.yaml", &format!("{start}faults:\n{}\n", steps.join("\n")));
     home.run("plan tonight.yaml").expect(0, &["20ms of latency to n2", "kill n1"]);
+}
+
+#[test]
+fn blind_game_day_with_a_runbook_ends_after_its_repair() {
+    if !engine() {
+        return;
+    }
+    let Some(mut browser) = javascript::browser_script("blind-day.cjs") else { return };
+    let nodes = Nodes::running("");
+    let home = &nodes.home;
+    let rest = "
+workload: {client: store, model: register, rate: 25/s}
+probes: [{name: replica-lag, every: 1s, command: {run: [echo, '1']}}]
+faults:
+  - after: confirm
+    for: 30m
+    inject: {kill: {nodes: [n1, n2]}}
+    repair: team
+    expect: the hypothesis holds
+    failover: [{name: decide, ask: Is dc1 lost}, {name: promote, wait: 1s}]
+checks: [linearizable, recovery: {within: 2m}]
+blast_radius: {nodes: 2}
+blind: true
+recover: 3s
+";
+    home.write("s.yaml", &format!("name: day\ntarget: {{{}}}{rest}", nodes.target()));
+    let mut drill = home.start("run s.yaml --ui");
+    browser.args(["control", "watch"].map(|name| Api::of(&mut drill, name).link()));
+    browser.args(["n1", "n2"].map(|node| nodes.container(node)));
+    assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
+    drill.interrupt().expect(0, &["people ended fault 1", "the page shows the report"]);
+
+    home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
+    let text = home.read("day.md");
+    for once in ["pager rang", "we noticed it", "**Took part:** facilitator\n"] {
+        assert_eq!(text.matches(once).count(), 1, "{once}: {text}");
+    }
+    let image = docker(&format!("inspect --format {{{{.Image}}}} {}", nodes.container("n1")));
+    let page = std::fs::read_to_string(home.run_folder().join("report.html")).unwrap();
+    assert!(page.contains(image.trim()), "{image}");
 }
 
 #[test]

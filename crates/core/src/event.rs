@@ -20,6 +20,7 @@ use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
+use firedrill_record::history::image::Image;
 use firedrill_record::history::invariant::InvariantResult;
 use firedrill_record::history::logins::Logins;
 use firedrill_record::history::mildness::MildFault;
@@ -209,6 +210,8 @@ pub enum EventKind {
     FailingNode(FailingNode),
     /// A fault is milder at a node than the real event.
     MildFault(MildFault),
+    /// The image with which a node runs at the start.
+    Image(NodeId, Image),
     /// The logins and logouts of the whole load.
     Logins(Logins),
     /// The drill ends before its plan is complete. Contains the reason.

@@ -13,6 +13,7 @@ use crate::TargetError;
 use firedrill_agent::disks::protocol::TracedCalls;
 use firedrill_core::condition::Condition;
 use firedrill_host::command::{Output, OutputSink};
+use firedrill_record::history::image::Image;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::NodeId;
@@ -84,6 +85,10 @@ pub trait Containers: Send + Sync {
         &'a self,
         groups: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>>;
+    /// The image of a node. `None`: it has no container now.
+    fn image<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<Image>> {
+        Box::pin(async { None })
+    }
     /// What the agents of a node have counted so far while they followed its system calls.
     fn traced_calls<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
         Box::pin(async { TracedCalls::default() })

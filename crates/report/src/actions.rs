@@ -1,5 +1,7 @@
 //! Describes what people did during a drill.
 
+use std::time::Duration;
+
 use firedrill_judge::actions::response;
 use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::{FaultKind, FaultSpan, NodeEvent, NodeEventKind, Record, Time};
@@ -75,11 +77,19 @@ pub(crate) fn events(record: &Record) -> Vec<EventReport> {
     actions.chain(responses.flatten()).collect()
 }
 
-/// The faults as they happened, each as an entry of a scenario's `faults`. Empty unless people have asked for one.
-pub(crate) fn faults_as_scenario(record: &Record) -> Vec<String> {
-    let has_request = record.faults.iter().any(|fault| !fault.is_planned());
-    let Some(load) = record.load.filter(|_| has_request) else { return vec![] };
-    let mut entries: Vec<(Time, String)> = vec![];
+/// A fault as it happened.
+struct PastFault<'a> {
+    /// Its `inject`.
+    text: &'a str,
+    from: Time,
+    to: Time,
+    /// For how long it was in effect. `None`: it has no length.
+    length: Option<Duration>,
+}
+
+/// The injected faults in the order of time.
+fn past_faults(record: &Record) -> Vec<PastFault<'_>> {
+    let mut all = vec![];
     for (index, fault) in record.faults.iter().enumerate() {
         let (Some(text), Some(injected)) = (record.fault_texts.get(&fault.id), &fault.injected)
         else {
@@ -88,22 +98,44 @@ pub(crate) fn faults_as_scenario(record: &Record) -> Vec<String> {
         // The later restarts of a rolling one have no text.
         let rest = record.faults[index + 1..].iter();
         let last = rest.take_while(|next| !record.fault_texts.contains_key(&next.id)).last();
-        let at = injected.issued.since(load.began).as_secs_f64().round();
-        let length = match &last.unwrap_or(fault).healed {
+        let end = match &last.unwrap_or(fault).healed {
             Some(heal) if fault.kind().has_heal() && !fault.planned_for.is_zero() => {
-                let end = match starts_during(record, fault).last() {
-                    Some(start) if fault.kind() != FaultKind::Crash => start.at,
-                    _ => heal.issued,
-                };
-                let seconds = end.since(injected.effective).as_secs_f64();
-                format!(" for: {}s,", seconds.round().max(1.0))
+                match starts_during(record, fault).last() {
+                    Some(start) if fault.kind() != FaultKind::Crash => Some(start.at),
+                    _ => Some(heal.issued),
+                }
             }
-            _ => String::new(),
+            _ => None,
         };
-        entries.push((injected.issued, format!("{{at: {at}s,{length} inject: {text}}}")));
+        let from = injected.issued;
+        let length = end.map(|end| end.since(injected.effective));
+        all.push(PastFault { text, from, to: end.unwrap_or(from), length });
     }
-    entries.sort();
-    entries.into_iter().map(|(_, entry)| entry).collect()
+    all.sort_by_key(|fault| fault.from);
+    all
+}
+
+/// The faults as they happened, each as an entry of a scenario's `faults`. Empty unless people have asked for one.
+/// Times are whole seconds, and a fault that followed another one still does.
+pub(crate) fn faults_as_scenario(record: &Record) -> Vec<String> {
+    let has_request = record.faults.iter().any(|fault| !fault.is_planned());
+    let Some(load) = record.load.filter(|_| has_request) else { return vec![] };
+    let seconds = |time: Duration| time.as_secs_f64().round() as u64;
+    let mut entries = vec![];
+    // The real end of each earlier fault, and its end in the entries.
+    let mut ends: Vec<(Time, u64)> = vec![];
+    for PastFault { text, from, to, length } in past_faults(record) {
+        let at = ends
+            .iter()
+            .filter(|(real_end, _)| *real_end <= from)
+            .map(|(_, end)| *end)
+            .fold(seconds(from.since(load.began)), u64::max);
+        let length = length.map(|length| seconds(length).max(1));
+        ends.push((to, at + length.unwrap_or_default()));
+        let length = length.map(|length| format!(" for: {length}s,")).unwrap_or_default();
+        entries.push(format!("{{at: {at}s,{length} inject: {text}}}"));
+    }
+    entries
 }
 
 /// The starts of the nodes that a fault has ended, before its heal.

@@ -38,6 +38,15 @@ impl RunReport {
         self.cases.iter().find(|case| matches!(case.code, Code::Aborted | Code::NoEnd))
     }
 
+    /// Whether the drill ended early, and has proven the heal of each fault that it injected.
+    pub(crate) fn is_healed_after_early_end(&self) -> bool {
+        let mut injected = self.faults.iter().filter(|fault| fault.injected.is_some()).peekable();
+        self.aborted.is_some()
+            && self.left_behind.is_empty()
+            && injected.peek().is_some()
+            && injected.all(|fault| fault.healed.as_ref().is_some_and(|h| h.unproven.is_none()))
+    }
+
     /// Whether a case is inconclusive only because the drill ended early.
     pub(crate) fn follows_from_early_end(&self, case: &CaseReport) -> bool {
         case.status == Status::Inconclusive

@@ -208,7 +208,10 @@ impl Diagnosis {
         let operations = report.cases.iter().flat_map(|case| violations(case, record));
         let exchanges = operations.filter_map(|operation| self.exchanges.get(&operation.id));
         let blames = report.cases.iter().filter_map(|case| case.blame.as_ref());
-        Search::new(record, exchanges.flat_map(logs::wanted).collect()).focused_on(blames)
+        let failed = report.cases.iter().filter(|case| case.status == Status::Fail);
+        Search::new(record, exchanges.flat_map(logs::wanted).collect())
+            .focused_on(blames)
+            .naming(record, failed.filter_map(|case| case.object.as_deref()))
     }
 
     pub(crate) fn trace_link(&self, operation: &Operation) -> Option<String> {
@@ -339,7 +342,9 @@ impl Diagnosis {
         };
         let telling = self.logs.most_telling().filter(|one| !is_among_last_words(one));
         let mut logged: Vec<_> = telling.take(LOG_LINES_MAX).collect();
-        logged.sort_by_key(|one| (!one.pattern.has_value, one.pattern.shown().0));
+        logged.sort_by_key(|TellingPattern { pattern, .. }| {
+            (!pattern.has_value, !pattern.is_of_named_node, pattern.shown().0)
+        });
         for TellingPattern { pattern, nodes, times } in logged {
             let times = if times > 1 && !pattern.has_value {
                 format!(" ({} times)", count(times))

@@ -14,6 +14,9 @@ use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::{FaultKind, Record};
 use firedrill_text::quantity::{Ratio, Span};
 
+/// The label of the second headline.
+pub(crate) const DATA_LOSS: &str = "Data loss";
+
 /// What the outage is, unless its note says something else.
 pub(crate) const USUAL_OUTAGE: &str = "from the injection until the service was back";
 
@@ -316,7 +319,7 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
         }
         Some(lost) => (plural(lost, "write"), "acknowledged, and missing at the end".into()),
     };
-    Headline { label: "Data loss".into(), value, note, limits, served_percent: None }
+    Headline { label: DATA_LOSS.into(), value, note, limits, served_percent: None }
 }
 
 fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> Headline {

@@ -10,6 +10,7 @@ use crate::run::{FaultReport, RunReport, Status};
 use firedrill_core::secret::scrub;
 use firedrill_judge::actions::{hypothesis_mark, response};
 use firedrill_judge::spec::Since;
+use firedrill_record::history::action::Action;
 use firedrill_record::history::{FaultKind, Record, SampleValue};
 
 /// The most rows of a table. A drill with random faults may have thousands.
@@ -74,6 +75,9 @@ fn head(report: &RunReport, run: Option<&Record>) -> String {
     if let Some(reason) = &report.aborted {
         out += &item("Ended early", reason);
     }
+    if report.is_healed_after_early_end() {
+        out += &item("Restored", "all faults are healed");
+    }
     for change in &report.left_behind {
         out += &item("Not restored", change);
     }
@@ -86,14 +90,13 @@ fn head(report: &RunReport, run: Option<&Record>) -> String {
 /// The names that people gave with their actions, or else the account that ran the drill.
 fn people(report: &RunReport, run: Option<&Record>) -> Vec<String> {
     let actions = run.iter().flat_map(|run| &run.actions);
-    let mut names: BTreeSet<&String> = actions.filter_map(|action| action.by.as_ref()).collect();
-    names.retain(|name| *name != "firedrill");
+    let mut names: BTreeSet<&str> = actions.filter_map(Action::person).collect();
     if names.is_empty()
         && let Some(origin) = &report.origin
     {
         names.insert(origin.on_behalf_of.as_ref().unwrap_or(&origin.user));
     }
-    names.into_iter().cloned().collect()
+    names.into_iter().map(String::from).collect()
 }
 
 fn faults(report: &RunReport, run: Option<&Record>) -> String {

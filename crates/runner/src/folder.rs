@@ -150,12 +150,25 @@ pub(crate) fn started_at(run: &str) -> Option<jiff::Timestamp> {
 /// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
 pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
     let from = std::path::absolute(from).ok()?;
-    let folder = from.parent()?;
+    let folder = resolve(from.parent()?);
     let file = file.canonicalize().ok()?;
-    let folder = folder.canonicalize().unwrap_or(folder.into());
     let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
     let up = folder.components().skip(shared).map(|_| Component::ParentDir);
     Some(up.chain(file.components().skip(shared)).collect())
+}
+
+/// The canonical path that a folder has, or will have once it is created.
+fn resolve(folder: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for component in folder.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+            resolved = resolved.canonicalize().unwrap_or(resolved);
+        }
+    }
+    resolved
 }
 
 /// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,
@@ -228,6 +241,18 @@ mod tests {
             assert!(matches!(replace_file(&path(name), "x"), Err(Error::NotRegular(_))), "{name}");
         }
         assert!(path("socket").metadata().unwrap().file_type().is_socket());
+    }
+
+    #[test]
+    fn link_from_a_new_folder_leads_to_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        fs::create_dir_all(path("work/reports")).unwrap();
+        fs::write(path("work/reports/r.html"), "").unwrap();
+        symlink("work/reports", path("link")).unwrap();
+        let link = |from| relative(&path("work/reports/r.html"), &path(from)).unwrap();
+        assert_eq!(link("work/../public/h.html"), Path::new("../work/reports/r.html"));
+        assert_eq!(link("link/new/h.html"), Path::new("../r.html"));
     }
 
     #[test]

@@ -10,8 +10,7 @@ use firedrill_judge::{
 };
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::find_history;
-use firedrill_record::history::{End, Record, Time};
-use firedrill_record::inventory::Inventory;
+use firedrill_record::history::{End, Header, Operation, Outcome, Record, Time};
 use firedrill_report::RunReport;
 use firedrill_report::html::{self, Page, Threshold};
 use firedrill_scenario::Scenario;
@@ -30,7 +29,7 @@ pub struct LiveCheck {
 pub struct Snapshot {
     /// The map and the timeline, as HTML.
     pub timeline: String,
-    /// The same without anything that tells the faults, if the scenario is `blind`.
+    /// The timeline of what users notice, if the scenario is `blind`.
     pub blind_timeline: String,
     /// The checks.
     pub checks: Vec<LiveCheck>,
@@ -80,7 +79,7 @@ fn warnings(record: &Record, checks: &[RunCheck], now: Time) -> BTreeMap<u32, St
 
 /// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
 pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
-    let mut run = read(folder, now)?;
+    let run = read(folder, now)?;
     let all = RunCheck::written(&assemble::checks(scenario)).to_vec();
     let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
@@ -93,15 +92,10 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     });
     let checks = live_checks(scenario, &all, &judgement);
 
-    let mut report = RunReport { cases: vec![], ..report };
-    let thresholds = reports::thresholds(scenario);
-    let timeline = render_timeline(&report, &run, &thresholds);
-    let blind_timeline = if scenario.blind {
-        hide_faults(&mut report, &mut run);
-        render_timeline(&report, &run, &thresholds)
-    } else {
-        String::new()
-    };
+    let report = RunReport { cases: vec![], ..report };
+    let timeline = render_timeline(&report, &run, &reports::thresholds(scenario));
+    let blind_timeline =
+        if scenario.blind { render_blind_timeline(&report, run) } else { String::new() };
 
     let outages = report
         .outages
@@ -138,12 +132,38 @@ fn render_timeline(report: &RunReport, record: &Record, thresholds: &[Threshold]
     html::live_timeline(page).unwrap_or_default()
 }
 
-/// Removes everything that reveals the faults in a timeline.
-fn hide_faults(report: &mut RunReport, record: &mut Record) {
-    record.faults = vec![];
-    record.header.inventory = Inventory::default();
-    record.actions.retain(|action| is_public(&action.kind));
-    report.recoveries = vec![];
+/// The timeline for people who must not know the faults.
+fn render_blind_timeline(report: &RunReport, record: Record) -> String {
+    let record = blind_record(record);
+    let blind_report = RunReport {
+        outages: report.outages.clone(),
+        ..RunReport::from_run(&record, &Judgement::of(vec![]), None)
+    };
+    render_timeline(&blind_report, &record, &[])
+}
+
+/// Takes from a record only what the users of the system notice, and the team's own notes. The list names what is
+/// allowed, so that a new part of the record stays hidden.
+fn blind_record(record: Record) -> Record {
+    let header = Header { workload: record.header.workload, ..Header::default() };
+    Record {
+        operations: record.operations.into_iter().map(without_cause).collect(),
+        dropped: record.dropped,
+        load: record.load,
+        end_of_plan: record.end_of_plan,
+        subscriptions: record.subscriptions,
+        actions: record.actions.into_iter().filter(|action| is_public(&action.kind)).collect(),
+        ..Record::empty(header)
+    }
+}
+
+/// An operation without its node and the text of its error.
+fn without_cause(operation: Operation) -> Operation {
+    let outcome = match operation.outcome {
+        Outcome::Ok(reply) => Outcome::Ok(reply),
+        Outcome::Fail(_) | Outcome::Unknown(_) => Outcome::Fail("failed".into()),
+    };
+    Operation { node: None, outcome, ..operation }
 }
 
 /// See [`Snapshot::ongoing_outage`].

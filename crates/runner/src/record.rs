@@ -89,6 +89,7 @@ impl Recorder {
             EventKind::FailingNode(fact) => self.append(Entry::FailingNode(fact)),
             EventKind::CrashLoop(fact) => self.append(Entry::CrashLoop(fact)),
             EventKind::MildFault(fact) => self.append(Entry::MildFault(fact)),
+            EventKind::Image(node, image) => self.append(Entry::Image(node, image)),
             EventKind::Logins(logins) => self.append(Entry::Logins(logins)),
             EventKind::FaultText { id, text } => self.append(Entry::FaultText(id, text)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),

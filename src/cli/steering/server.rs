@@ -25,7 +25,7 @@ use crate::cli::args::steering::Address;
 use crate::cli::{CliError, UsageError};
 use firedrill_core::runtime;
 use firedrill_core::secret::scrub;
-use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::action::{ActionKind, BY_API};
 use firedrill_report::html;
 use firedrill_runner::Rejection;
 use firedrill_scenario::{Diagnostic, FaultRequest};
@@ -33,7 +33,7 @@ use firedrill_scenario::{Diagnostic, FaultRequest};
 const BODY_MAX: usize = 64 << 10;
 /// The time between two views of a browser.
 const VIEW_PERIOD: Duration = Duration::from_millis(400);
-/// How long browsers get to fetch the report, before the process ends.
+/// How long the answers in progress may take when the server stops.
 const GRACE: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug)]
@@ -117,12 +117,21 @@ impl Server {
         format!("{}/#{}", self.url(), self.control_token())
     }
 
-    /// Gives this page to the browsers, completes the answers in progress, and stops.
-    pub async fn finish(self, report: String) {
+    /// Gives this page to the browsers, in place of the live one.
+    pub async fn show_report(&self, report: String) {
         self.shared.report.send_replace(Some(Arc::new(report)));
         if self.shared.snapshots.is_wanted() {
             tokio::time::sleep(VIEW_PERIOD).await;
         }
+    }
+
+    /// Whether a browser has opened the page.
+    pub fn had_browser(&self) -> bool {
+        self.shared.snapshots.was_wanted()
+    }
+
+    /// Completes the answers in progress, and stops.
+    pub async fn stop(self) {
         self.shutdown.cancel();
         let _ = tokio::time::timeout(GRACE, self.task).await;
     }
@@ -266,7 +275,7 @@ async fn inject(
 }
 
 async fn heal(State(shared): App, Path(name): Path<String>) -> Result<Response, RequestError> {
-    Ok(answer(StatusCode::OK, shared.session.heal(&name, "API").await?))
+    Ok(answer(StatusCode::OK, shared.session.heal(&name, BY_API).await?))
 }
 
 /// The API numbers faults from 1, as reports do.
@@ -279,7 +288,7 @@ async fn act(State(shared): App, body: String) -> Result<Response, RequestError>
         let id = fault.as_u64().and_then(|number| number.checked_sub(1));
         *fault = id.ok_or_else(|| invalid(&"`fault` is a fault's number, from 1"))?.into();
     }
-    let by = body.get("by").and_then(Value::as_str).unwrap_or("API").to_string();
+    let by = body.get("by").and_then(Value::as_str).unwrap_or(BY_API).to_string();
     let action: ActionKind = serde_json::from_value(body).map_err(|e| invalid(&e))?;
     shared.session.act(action, &by).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

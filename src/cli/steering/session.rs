@@ -9,7 +9,7 @@ use tokio::sync::{Mutex, watch};
 
 use crate::cli::display::state::{Fault, FaultState, State};
 use firedrill_core::runtime;
-use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::action::{ActionKind, BY_API};
 use firedrill_report::plain;
 use firedrill_runner::{Controller, Demand, EventKind, Prepared, Rejection, Subscriber, subscribe};
 use firedrill_scenario::fault::Spec;
@@ -179,7 +179,7 @@ impl Session {
         let expect = request.expect.map(|text| checked("a hypothesis", &text, NOTE_MAX));
         let mut demand = Demand {
             name: checked("a fault's name", name, NAME_MAX)?,
-            by: checked("a name", request.by.as_deref().unwrap_or("API"), NAME_MAX)?,
+            by: checked("a name", request.by.as_deref().unwrap_or(BY_API), NAME_MAX)?,
             expect: expect.transpose()?,
             allows_repair: request.repair.is_some(),
         };

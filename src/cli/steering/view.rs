@@ -8,12 +8,10 @@ use serde_json::{Value, json};
 
 use super::session::Session;
 use crate::cli::display::event_text::{clock, millis};
-use crate::cli::display::state::{Fault, FaultState, State};
+use crate::cli::display::state::{Fault, FaultState, LogEntry, State};
 use firedrill_core::event::Progress;
 use firedrill_core::runtime;
-use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::Verdict;
-use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
 use firedrill_report::{ReportError, html};
 use firedrill_runner::live::{self, LiveCheck, Snapshot};
@@ -45,6 +43,11 @@ impl Snapshots {
         inner.0.clone()
     }
 
+    /// Whether a browser has ever asked.
+    pub fn was_wanted(&self) -> bool {
+        self.0.lock().1.is_some()
+    }
+
     pub fn is_wanted(&self) -> bool {
         self.0.lock().1.is_some_and(|at| at.elapsed() < IDLE)
     }
@@ -73,54 +76,83 @@ pub(super) fn render(
     is_blind: bool,
 ) -> Result<String, ReportError> {
     let state = session.state.borrow();
-    let log = state.log.iter().rev().filter(|entry| entry.is_public || !is_blind).take(LOG_LINES);
-    let log: Vec<_> = log.map(|entry| (format!("{:.1} s", entry.at_s), &entry.text)).collect();
-    let mut context = json!({
-        "scenario": "Game day",
-        "phase": phase(&state),
-        "clock": clock(state.now.since(Time::ZERO)),
-        "controls": controls,
-        "is_blind": is_blind,
-        "cards": service_cards(&state, snapshot),
-        "nodes": super::nodes::describe(&state, is_blind),
-        "guards": state.status.guards,
-        "log": log,
-    });
-    if !is_blind {
-        let known = known_parts(session, &state, snapshot);
-        let more = context.as_object_mut();
-        more.into_iter()
-            .for_each(|context| context.extend(known.as_object().cloned().unwrap_or_default()));
-    }
+    let (context, timeline) = if is_blind {
+        (blind_context(&state, snapshot), &snapshot.blind_timeline)
+    } else {
+        (full_context(session, &state, snapshot, controls), &snapshot.timeline)
+    };
     drop(state);
-    let timeline = if is_blind { &snapshot.blind_timeline } else { &snapshot.timeline };
     Ok(format!("{}<div id=\"charts\">{timeline}</div>", html::live_state(&context)?))
 }
 
-/// What only those see who may know the faults.
-fn known_parts(session: &Session, state: &State, snapshot: &Snapshot) -> Value {
-    let all = || state.faults.values();
-    let over = all().rev().filter(|fault| fault.is_over()).take(LISTED);
-    let planned = all().filter(|fault| fault.state == FaultState::Planned).take(LISTED);
-    let active = all().filter(|fault| !fault.is_over() && fault.state != FaultState::Planned);
-    let mut listed: Vec<&Fault> = over.chain(active).chain(planned).collect();
-    listed.sort_by_key(|fault| fault.span.id);
+/// Only what the users of the system notice, and the team's own notes.
+fn blind_context(state: &State, snapshot: &Snapshot) -> Value {
+    json!({
+        "is_blind": true,
+        "scenario": "Game day",
+        "phase": phase(state),
+        "clock": clock(state.elapsed()),
+        "cards": client_cards(state, snapshot),
+        "nodes": super::nodes::describe(state, true),
+        "log": latest_events(state, |entry| entry.is_public),
+    })
+}
+
+fn full_context(session: &Session, state: &State, snapshot: &Snapshot, controls: bool) -> Value {
+    let listed = listed_faults(state);
     let on_demand = session.on_demand.iter().map(|(fault, what)| {
         json!({"name": fault.name, "what": what, "length": session.length(fault).to_string()})
     });
-    let cards = service_cards(state, snapshot).into_iter().chain([next_card(state)]);
+    let mut cards = client_cards(state, snapshot);
+    cards.extend(region_cards(state));
+    cards.extend(probe_card(state));
+    cards.push(next_card(state));
+    let has_planned_fault = state.faults.values().any(|fault| fault.span.is_planned());
     json!({
         "scenario": session.scenario.name,
         "description": session.scenario.description,
+        "phase": phase(state),
+        "clock": clock(state.elapsed()),
+        "controls": controls,
         "is_held": state.status.is_held,
         "is_open_ended": state.status.is_open_ended,
-        "has_plan": !state.status.is_open_ended || all().any(|fault| fault.span.is_planned()),
-        "cards": cards.into_iter().collect::<Vec<_>>(),
+        "has_plan": !state.status.is_open_ended || has_planned_fault,
+        "cards": cards,
+        "nodes": super::nodes::describe(state, false),
         "faults": listed.iter().map(|fault| fault_row(state, snapshot, fault)).collect::<Vec<_>>(),
         "more_faults": state.faults.len() - listed.len(),
         "on_demand": on_demand.into_iter().collect::<Vec<_>>(),
+        "guards": state.status.guards,
         "checks": snapshot.checks.iter().map(check_row).collect::<Vec<_>>(),
+        "log": latest_events(state, |_| true),
     })
+}
+
+/// The active faults, some before and after them, and each one whose hypothesis waits for its mark.
+fn listed_faults(state: &State) -> Vec<&Fault> {
+    let all = || state.faults.values();
+    let over = all().rev().filter(|fault| fault.is_over()).take(LISTED);
+    let planned = all().filter(|fault| fault.state == FaultState::Planned).take(LISTED);
+    let unmarked = all().filter(|fault| {
+        fault.span.injected.is_some() && fault.expect.is_some() && fault.confirmed.is_none()
+    });
+    let mut listed: Vec<_> = over.chain(state.active()).chain(planned).chain(unmarked).collect();
+    listed.sort_by_key(|fault| fault.span.id);
+    listed.dedup_by_key(|fault| fault.span.id);
+    listed
+}
+
+/// The times and the texts of the latest events. As in the report, times count from the start of the load.
+fn latest_events(state: &State, is_shown: fn(&LogEntry) -> bool) -> Vec<(String, &str)> {
+    let origin = state.load_start.unwrap_or(state.now).as_secs_f64();
+    state
+        .log
+        .iter()
+        .rev()
+        .filter(|entry| is_shown(entry))
+        .take(LOG_LINES)
+        .map(|entry| (format!("{:.1} s", entry.at_s - origin), entry.text.as_str()))
+        .collect()
 }
 
 fn phase(state: &State) -> &'static str {
@@ -136,31 +168,45 @@ fn card(label: &str, value: &str, note: &str, is_alarm: bool) -> Value {
     json!({"label": label, "value": value, "note": note, "is_alarm": is_alarm})
 }
 
-fn service_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
+/// The outages and the success of all clients together.
+fn client_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
     let Some((outage, progress)) = state.status.outage.zip(state.progress.as_ref()) else {
-        let Some(probes) = &state.probes else { return vec![] };
-        let is_failing = probes.contains(" FAILS: ");
-        return vec![card("Probes", if is_failing { "failing" } else { "" }, probes, is_failing)];
+        return vec![];
     };
     // The time since the last success needs no snapshot, so it shows a full outage sooner.
     let outage = outage.max(snapshot.ongoing_outage);
-    let time =
-        if outage.is_zero() { "none".into() } else { format!("{:.1} s", outage.as_secs_f64()) };
-    let last = snapshot.outages.iter().rfind(|(from, to)| to.since(*from) >= OUTAGE_MIN);
-    let last = last.map(|(from, to)| {
-        let length = format!("{:.1} s", to.since(*from).as_secs_f64());
-        card("Last outage", &length, &format!("ended at {}", clock(to.since(Time::ZERO))), false)
-    });
-    let success = |label: &str, progress: &Progress| {
-        let share = progress.success.unwrap_or_default().fraction();
-        let p99 = progress.p99.map(|time| format!(", p99 {}", millis(time))).unwrap_or_default();
-        let note = format!("of {:.0} operations/s{p99}", progress.rate);
-        card(label, &format!("{:.0}%", (share * 100.0).floor()), &note, false)
-    };
-    let regions =
-        progress.regions.iter().map(|(name, own)| success(&format!("Region {name}"), own));
-    let current = card("Current outage", &time, "for all or some users", !outage.is_zero());
-    [current].into_iter().chain(last).chain([success("Success", progress)]).chain(regions).collect()
+    let time = if outage.is_zero() { "none".into() } else { millis(outage) };
+    let mut cards = vec![card("Current outage", &time, "for all or some users", !outage.is_zero())];
+    if let Some((from, to)) = snapshot.outages.last() {
+        let end = clock(to.since(state.load_start.unwrap_or_default()));
+        cards.push(card(
+            "Last outage",
+            &millis(to.since(*from)),
+            &format!("ended at {end}"),
+            false,
+        ));
+    }
+    cards.push(success_card("Success", progress));
+    cards
+}
+
+fn region_cards(state: &State) -> impl Iterator<Item = Value> {
+    let regions = state.progress.iter().flat_map(|progress| &progress.regions);
+    regions.map(|(name, progress)| success_card(&format!("Region {name}"), progress))
+}
+
+fn success_card(label: &str, progress: &Progress) -> Value {
+    let share = progress.success.unwrap_or_default().fraction();
+    let p99 = progress.p99.map(|time| format!(", p99 {}", millis(time))).unwrap_or_default();
+    let note = format!("of {:.0} operations/s{p99}", progress.rate);
+    card(label, &format!("{:.0}%", (share * 100.0).floor()), &note, false)
+}
+
+/// The latest samples of a drill without clients.
+fn probe_card(state: &State) -> Option<Value> {
+    let probes = state.probes.as_ref()?;
+    let is_failing = probes.contains(" FAILS: ");
+    Some(card("Probes", if is_failing { "failing" } else { "" }, probes, is_failing))
 }
 
 /// A countdown rounds up, so that it shows 0:00 only when the time has come.

@@ -47,6 +47,22 @@ fn steered_drill_is_recorded_and_judged_alike_offline() {
 }
 
 #[test]
+fn drill_ends_when_people_have_ended_its_last_fault() {
+    let faults = "  - {at: 10m, for: 10m, inject: {pause: {nodes: n1}}}\n  - {at: 1h, for: 1s, \
+                  inject: {pause: {nodes: n2}}}\n";
+    let home = home_with(faults);
+    let mut drill = home.start("run s.yaml --ui");
+    let api = Api::of(&mut drill, "control");
+    api.act("inject-now", 1);
+    api.wait_for(1, "active");
+    api.act("heal", 1);
+    api.wait_for(1, "healed");
+    api.act("skip", 2);
+    drill.end().expect(3, &["skipped by ops"]);
+    assert!(result(&home)["aborted"].is_null());
+}
+
+#[test]
 fn runner_that_is_killed_during_a_hold_leaves_nothing() {
     let home = home_with("  - {at: 1s, for: 1m, inject: {pause: {nodes: n1}}}\n");
     let mut drill = home.start("run s.yaml --ui");

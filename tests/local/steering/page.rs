@@ -19,7 +19,8 @@ fn browser_leads_a_game_day_while_another_one_watches() {
     assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
     let expected =
         ["refuted by facilitator", "skipped by facilitator", "time to detect", "time to mitigate"];
-    drill.end().expect(1, &expected);
+    drill.wait_for("the page shows the report");
+    drill.interrupt().expect(1, &expected);
     home.run(&format!("check {}", home.run_folder().display())).expect(1, &expected);
     home.assert_nothing_left();
 }
@@ -73,7 +74,37 @@ fn only_the_control_token_acts_and_blind_watchers_see_no_fault() {
     ] {
         assert!(!seen.contains(secret), "{secret}: {seen}");
     }
-    drill.end().expect(3, &["stopped by ops"]);
+    drill.wait_for("the page shows the report");
+    let report = watch.call("GET /view", "", 200)["report"].to_string();
+    assert!(report.contains("All faults are healed") && !report.contains("Usual causes"));
+    drill.interrupt().expect(3, &["stopped by ops"]);
+    home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
+    assert!(home.read("day.md").contains("**Restored:** all faults are healed"));
+}
+
+#[test]
+fn page_lists_each_fault_whose_hypothesis_has_no_mark() {
+    let home =
+        home_with("  - {at: 10m, for: 1s, inject: {pause: {nodes: n1}}}\nimprovise: [pause]\n");
+    let mut drill = home.start("run s.yaml --ui");
+    let api = Api::of(&mut drill, "control");
+    for number in 1..=8 {
+        let request = format!("{{pause: {{nodes: n2}}, expect: guess-{number}}}");
+        api.call("PUT /faults/short", &request, 200);
+        api.call("DELETE /faults/short", "", 200);
+    }
+    let is_listed = || api.call("GET /view", "", 200).to_string().contains("guess-1");
+    assert!(is_listed());
+    api.call("POST /actions", r#"{"action": "hypothesis", "fault": 2, "confirmed": true}"#, 204);
+    assert!(!is_listed());
+    drill.interrupt().expect(3, &[]);
+    home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
+    let text = home.read("day.md");
+    assert!(!text.contains("**Took part:** API"), "{text}");
+    let steps: Vec<&str> = text.lines().filter(|line| line.contains("- {at: ")).collect();
+    let faults = format!("{}\nblast_radius: {{nodes: 1}}\n", steps.join("\n"));
+    assert_eq!(steps.len(), 8, "{text}");
+    home_with(&faults).run("plan s.yaml").expect(0, &[]);
 }
 
 #[test]

@@ -50,6 +50,7 @@ use firedrill_platform::handle::Handle;
 use firedrill_platform::versions::RunningVersion;
 use firedrill_platform::{Containers, Network, NodeCommand, Versions};
 use firedrill_platform::{Notice, Proof, Restore, Target, TargetError, managed};
+use firedrill_record::history::image::Image;
 use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -639,6 +640,13 @@ impl Versions for Docker {
 }
 
 impl Containers for Docker {
+    fn image<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Image>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.image(target.member(node).ok()?).await
+        })
+    }
+
     fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return TracedCalls::default() };

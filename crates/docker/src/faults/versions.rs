@@ -34,6 +34,7 @@ use firedrill_core::condition::{Condition, Life, Version};
 use firedrill_platform::TargetError;
 use firedrill_platform::node_log::NOT_QUOTED;
 use firedrill_platform::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
+use firedrill_record::history::image::Image;
 use firedrill_record::inventory::NodeId;
 
 /// The number of lines from the end of a log that a failure shows.
@@ -232,6 +233,12 @@ impl RunningTarget {
             }
         }
         Ok(holders)
+    }
+
+    pub(crate) async fn image(&self, member: &Member) -> Option<Image> {
+        let container = inspect(&self.context, &member.container()).await.ok()?;
+        let name = container["Config"]["Image"].as_str()?.into();
+        Some(Image { name, digest: container["Image"].as_str()?.into() })
     }
 
     pub(crate) async fn version(&self, member: &Member) -> Option<RunningVersion> {

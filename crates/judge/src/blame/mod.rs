@@ -11,6 +11,7 @@ mod tests;
 
 use crate::operations::{NEVER, latest_effect};
 use crate::{Analysis, Code, Finding, RunCheck, legend};
+use firedrill_record::history::runbook::StepState;
 use firedrill_record::history::test_programs::SuiteResult;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
@@ -94,6 +95,7 @@ impl<'a> Blame<'a> {
                 None => bursts::add(&mut blame, record, analysis, None),
             },
             Code::TestFailed => blame.add_test(record, finding),
+            Code::RunbookFailed => blame.add_step(record, finding),
             // The checks of messages know when a subscriber got each.
             _ if record.subscriptions.is_some() && own.is_some() => {}
             _ => {
@@ -148,6 +150,17 @@ impl<'a> Blame<'a> {
             }
         }
         self.faults.reverse();
+    }
+
+    /// Takes the time of the runbook's step that has failed.
+    fn add_step(&mut self, record: &'a Record, finding: &Finding) {
+        let failed = record.runbooks.steps.iter().find(|step| {
+            Some(step.fault) == finding.fault && matches!(step.state, StepState::Failed(_))
+        });
+        if let Some((from, to)) = failed.and_then(|step| step.from.zip(step.to)) {
+            self.periods.push([from, to]);
+            self.add(record, [from, to]);
+        }
     }
 
     fn name(&mut self, fault: &'a FaultSpan, relation: Relation) {

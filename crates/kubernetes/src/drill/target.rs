@@ -46,6 +46,7 @@ use firedrill_platform::versions::{RolloutError, RunningVersion};
 use firedrill_platform::{ClientNotice, NodeCommand, Notice, Proof, Target, TargetError, managed};
 use firedrill_platform::{Containers, Network, Orchestrator, Versions, ZoneLoss};
 use firedrill_record::history::cluster::ClusterFact;
+use firedrill_record::history::image::Image;
 use firedrill_record::history::mildness::Mildness;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -532,6 +533,15 @@ impl Versions for Kubernetes {
 }
 
 impl Containers for Kubernetes {
+    fn image<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Image>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            let version = target.member(node).ok()?.current.borrow().version.clone();
+            let digest = version.digest.rsplit(['@', '/']).next().unwrap_or_default().into();
+            Some(Image { name: version.image, digest })
+        })
+    }
+
     fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return TracedCalls::default() };

@@ -4,6 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::Time;
 
+/// The name of an action that came through the API without one.
+pub const BY_API: &str = "API";
+/// The names that stand in for a missing one.
+const PLACEHOLDERS: [&str; 3] = [BY_API, "browser", "firedrill"];
+
 /// An action that took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -21,6 +26,11 @@ impl Action {
     /// Creates an action.
     pub fn new(at: Time, by: Option<String>, kind: ActionKind) -> Action {
         Action { at, by, kind }
+    }
+
+    /// The name of the person, if one was given.
+    pub fn person(&self) -> Option<&str> {
+        self.by.as_deref().filter(|name| !PLACEHOLDERS.contains(name))
     }
 }
 

@@ -20,6 +20,7 @@ pub mod file;
 pub mod geography;
 mod group;
 mod header;
+pub mod image;
 pub mod invariant;
 pub mod logins;
 mod membership;

@@ -16,6 +16,7 @@ use super::disks::{DiskFact, DiskObservation};
 use super::failing_node::FailingNode;
 use super::geography::Geography;
 use super::group::GroupRecord;
+use super::image::Image;
 use super::invariant::InvariantResult;
 use super::logins::Logins;
 use super::mildness::MildFault;
@@ -134,6 +135,8 @@ pub struct Record {
     pub logins: Option<Logins>,
     /// The value of `inject` of each fault by its position, if people could ask for faults.
     pub fault_texts: BTreeMap<u32, String>,
+    /// The image of each node that is a container, at the start of the drill.
+    pub images: BTreeMap<NodeId, Image>,
 }
 
 impl Record {

@@ -21,6 +21,7 @@ use super::disks::DiskObservation;
 use super::failing_node::FailingNode;
 use super::file::{self, Beginning, Filter, HistoryError};
 use super::geography::GeographyFact;
+use super::image::Image;
 use super::invariant::InvariantResult;
 use super::logins::Logins;
 use super::mildness::MildFault;
@@ -31,6 +32,7 @@ use super::spared::Spared;
 use super::test_programs::TestProgram;
 use super::traffic::TrafficObservation;
 use super::{NodeEvent, Record, Time, entries, partial};
+use crate::inventory::NodeId;
 use firedrill_text::quantity::Span;
 
 pub use super::group::{GroupOperation, GroupRecord};
@@ -126,6 +128,8 @@ pub enum Entry {
     Logins(Logins),
     /// See [`Record::fault_texts`].
     FaultText(u32, String),
+    /// See [`Record::images`].
+    Image(NodeId, Image),
 }
 
 impl Record {
@@ -222,6 +226,7 @@ impl Record {
             Entry::FailingNode(fact) => self.failing_nodes.push(fact),
             Entry::MildFault(fact) => self.mild_faults.push(fact),
             Entry::FaultText(fault, text) => drop(self.fault_texts.insert(fault, text)),
+            Entry::Image(node, image) => drop(self.images.insert(node, image)),
             Entry::Logins(logins) => self.logins = Some(logins),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),

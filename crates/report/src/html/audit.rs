@@ -1,12 +1,14 @@
 //! The part of a page for auditors: who ran the drill, what it changed, and the proofs.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::Page;
 use crate::layout::{date, instant, length, millis};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
-use firedrill_record::history::FaultKind;
+use firedrill_record::history::{FaultKind, Record};
 
 /// `limit`: the maximum length of lists.
 pub(super) fn audit(page: Page, limit: usize) -> Value {
@@ -26,12 +28,25 @@ pub(super) fn audit(page: Page, limit: usize) -> Value {
     let events = report.events.iter().map(|event| [instant(clock, event.at_s), event.what.clone()]);
     json!({
         "facts": facts(report),
+        "images": page.run.map(images),
         "repeat": commands::repeat(report),
         "faults": report.faults.iter().take(limit).map(|f| fault(page, f)).collect::<Vec<_>>(),
         "steps": steps.collect::<Vec<_>>(),
         "outputs": outputs.collect::<Vec<_>>(),
         "events": events.collect::<Vec<_>>(),
     })
+}
+
+/// A row for each image: its nodes, its name and its digest.
+fn images(record: &Record) -> Vec<[String; 3]> {
+    let mut nodes_by_image = BTreeMap::<_, Vec<&str>>::new();
+    for (node, image) in &record.images {
+        nodes_by_image.entry(image).or_default().push(node.as_str());
+    }
+    nodes_by_image
+        .into_iter()
+        .map(|(image, nodes)| [nodes.join(", "), image.name.clone(), image.digest.clone()])
+        .collect()
 }
 
 fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
@@ -98,7 +113,7 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
         "injected": fault.injected.as_ref().map(applied),
         "has_heal": FaultKind::of(&fault.fault).has_heal(),
-    "healed": fault.healed.as_ref().map(applied),
+        "healed": fault.healed.as_ref().map(applied),
         "noticed": fault.noticed,
     })
 }

@@ -28,6 +28,8 @@ pub(super) struct Bar {
     pub title: String,
     /// The text above the bar, if it has one.
     pub caption: Option<Caption>,
+    /// The bars that are drawn with it, in the same lane.
+    pub parts: Vec<Bar>,
 }
 
 /// The room for a text above a bar.
@@ -53,7 +55,7 @@ impl Bar {
         } else {
             format!("{text}: at {}", instant(axis.clock, from))
         };
-        Bar { left, width, kind, text: text.into(), title, caption: None }
+        Bar { left, width, kind, text: text.into(), title, caption: None, parts: vec![] }
     }
 }
 
@@ -65,7 +67,8 @@ impl Lane {
             let width = 100.0 - left;
             let title = text.clone();
             bars.truncate(BARS_MAX);
-            bars.push(Bar { left, width, kind: "unknown", text, title, caption: None });
+            let kind = "unknown";
+            bars.push(Bar { left, width, kind, text, title, caption: None, parts: vec![] });
         }
         Lane { label: label.into(), bars }
     }

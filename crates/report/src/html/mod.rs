@@ -68,8 +68,9 @@ const DETAIL_MAX: usize = 400;
 /// The characters that a link escapes.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-const TEMPLATES: [(&str, &str); 15] = [
+const TEMPLATES: [(&str, &str); 16] = [
     ("base.html", include_str!("templates/base.html")),
+    ("prose.html", include_str!("templates/prose.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
     ("diagnosis.html", include_str!("templates/diagnosis.html")),
@@ -129,7 +130,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "runbooks": page.run.map(|run| runbooks::tables(page, run)),
             "regions": page.report.regions.iter().map(|one| (one, one.cells())).collect::<Vec<_>>(),
             "sides": crate::regions::describe_sides(&page.report.sides).collect::<Vec<_>>(),
-        "audit": audit::audit(page, limit),
+            "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;
         if text.len() <= SIZE_MAX {

@@ -13,6 +13,7 @@ use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::blame::is_loss;
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::history::test_programs::CASE_SEPARATOR;
 use firedrill_record::history::{Record, Stage};
@@ -185,6 +186,11 @@ fn describe_case(case: &CaseReport, page: Page, limit: usize) -> Value {
     })
 }
 
+/// Whether a person has stopped the drill, so that its early end needs no explanation.
+fn has_stop(page: Page) -> bool {
+    page.run.iter().flat_map(|run| &run.actions).any(|action| action.kind == ActionKind::Stop)
+}
+
 /// `limit`: the maximum length of lists.
 pub(super) fn summary(page: Page, limit: usize) -> Value {
     let report = page.report;
@@ -205,6 +211,8 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             _ => report.known_failure_note().map(|note| ("Note", note)),
         },
         "sentence": sentence(report),
+        "is_healed_after_early_end": report.is_healed_after_early_end(),
+        "is_stopped_by_person": report.verdict == Status::Inconclusive && has_stop(page),
         "log_lines": failed.map(|(run, found)| found.log_lines(run)),
         "dead_nodes": crate::sentences::describe_dead_nodes(report).join("; "),
         "last_log_lines": diagnosed.map(|(run, found)| found.last_log_lines(report, run)),

@@ -157,3 +157,51 @@ fn first_screen_says_when_the_service_was_bad() {
     let when = summary::summary(page, 9)["cases"][0]["when"].to_string();
     assert!(when == r#"[["errors","from 4.9 s to 6.4 s"]]"#, "{when}");
 }
+
+#[test]
+fn first_tile_of_late_messages_has_their_number() {
+    let case = CaseReport {
+        code: firedrill_judge::Code::LateMessage,
+        ..CaseReport::new("delivery", Status::Fail, "12 messages later than 1s at 3 users; in all")
+    };
+    let limit = Limit {
+        measured: None,
+        status: Status::Fail,
+        text: "limit 0".into(),
+        case: Some("delivery".into()),
+    };
+    let loss = Headline {
+        label: "Data loss".into(),
+        value: "0 messages".into(),
+        note: String::new(),
+        served_percent: None,
+        limits: vec![limit],
+    };
+    let report = RunReport { headlines: vec![loss], cases: vec![case], ..fixtures::failed() };
+    let [first, loss] = &tiles::tiles(&report)[..] else { panic!() };
+    assert_eq!(first.value, "12 messages later than 1s");
+    assert_ne!(loss.limits[0].status, Status::Fail);
+}
+
+#[test]
+fn timeline_shows_a_slow_injection_and_a_failed_step_at_their_times() {
+    use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
+    let second = |second: u64| Time(second * 1_000_000_000);
+    let mut record = fixtures::record();
+    record.faults[0].injected.as_mut().unwrap().effective = second(17);
+    let mut step = StepRecord::new(0, Phase::Failback, 1, "rejoin".into());
+    step.state = StepState::Failed("exit code 1".into());
+    step.from = Some(second(26));
+    step.to = Some(second(28));
+    record.runbooks.steps.push(step);
+    let finding = firedrill_judge::Finding::new(firedrill_judge::Code::RunbookFailed, "failed")
+        .during(record.faults.first());
+    let kind = firedrill_judge::CaseKind::Drill;
+    let case =
+        firedrill_judge::Case { name: "step".into(), kind, line: None, finding, seconds: 0.0 };
+    let report =
+        RunReport::judged(&record, &[], &[], None, |_| firedrill_judge::Judgement::of(vec![case]));
+    assert_eq!(summary::time_of(&report.cases[0], &report, &record), Some((26.0, 28.0)));
+    let page = render_run(&report, &record, None);
+    assert!(page.contains("injection under way: 8 s to 15 s"), "{page}");
+}

@@ -1,8 +1,11 @@
 //! The figures below the verdict of a page.
 
 use super::summary::own_faults;
+use crate::headlines::DATA_LOSS;
 use crate::{CaseReport, Headline, Limit, RunReport, Status};
 use firedrill_judge::Code;
+use firedrill_judge::blame::is_loss;
+use firedrill_judge::key_figures::Metric;
 use firedrill_text::shorten;
 
 /// The headlines, with the check that failed first. Empty if the load never began.
@@ -18,12 +21,26 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
         return if report.load_began_s.is_some() { tiles } else { vec![] };
     };
     let is_of_case = |limit: &Limit| limit.case.as_ref() == Some(&case.name);
+    // A check that also counts losses may have failed for late or duplicate data.
+    if !is_loss(case.code)
+        && !has_losses(report)
+        && let Some(loss) = tiles.iter_mut().find(|tile| tile.label == DATA_LOSS)
+    {
+        for limit in loss.limits.iter_mut().filter(|limit| is_of_case(limit)) {
+            *limit = Limit { status: Status::Skipped, case: None, ..limit.clone() };
+        }
+    }
     let first = match tiles.iter().position(|tile| tile.limits.iter().any(is_of_case)) {
         Some(at) => tiles.remove(at),
         None => failure_tile(case, report),
     };
     tiles.insert(0, first);
     tiles
+}
+
+fn has_losses(report: &RunReport) -> bool {
+    let lost = report.key_figures.as_ref().and_then(|figures| figures.get(Metric::Loss));
+    lost.is_some_and(|figure| figure.value > 0.0)
 }
 
 /// The tile of a failed check that has no headline.
@@ -36,6 +53,16 @@ fn failure_tile(case: &CaseReport, report: &RunReport) -> Headline {
         }
         Code::ProbeFailed => {
             shorten::text(case.summary.split(" at ").next().unwrap_or_default(), 40)
+        }
+        // The summary of such a check begins with the number of its violations.
+        Code::LateMessage | Code::Duplicate | Code::OutOfOrder
+            if case.summary.starts_with(|c: char| c.is_ascii_digit()) =>
+        {
+            let clause = case.summary.split(';').next().unwrap_or_default();
+            let figure = [" at ", " by ", ": "]
+                .iter()
+                .fold(clause, |text, end| text.split(end).next().unwrap_or(text));
+            shorten::text(figure, 50)
         }
         code => code.name().replace('-', " "),
     };

@@ -14,12 +14,14 @@ use firedrill_judge::test_programs;
 use firedrill_record::history::Record;
 use firedrill_record::history::Time;
 use firedrill_record::history::test_programs::{SuiteResult, TestOutcome, TestProgram};
-use firedrill_record::history::{FaultSpan, Stage};
+use firedrill_record::history::{Change, FaultSpan, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
 /// The least width of an outage, in percent, so that a short one is visible.
 const OUTAGE_WIDTH_MIN: f64 = 0.1;
+/// The least width of an injection or a heal that is drawn, in percent.
+const CHANGE_WIDTH_MIN: f64 = 0.5;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
@@ -102,7 +104,20 @@ fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
         _ => "",
     };
     let text = format!("{}: {}{remark}", fault.number(), fault.what);
-    Some(Bar::new(axis, active_time(fault)?, "fault", &text))
+    let (_, end) = active_time(fault)?;
+    let start = fault.injected.as_ref()?.issued.as_secs_f64();
+    let parts = [("injection", &fault.injected), ("heal", &fault.healed)]
+        .into_iter()
+        .filter_map(|(name, change)| change_bar(axis, name, change.as_ref()?))
+        .collect();
+    Some(Bar { parts, ..Bar::new(axis, (start, end), "fault", &text) })
+}
+
+/// The time in which an injection or a heal was under way. `None`: it is too short to see.
+fn change_bar(axis: &Axis, name: &str, change: &Change) -> Option<Bar> {
+    let time = (change.issued.as_secs_f64(), change.effective.as_secs_f64());
+    let bar = Bar::new(axis, time, "under-way", &format!("{name} under way"));
+    (bar.width >= CHANGE_WIDTH_MIN).then_some(bar)
 }
 
 /// A bar for each case of a program, or else one for the whole program. `None`: it has not run.

@@ -86,8 +86,10 @@ pub(crate) struct NewPattern {
     in_focus: Option<(Time, String)>,
     /// See [`pattern::weight`].
     weight: u8,
-    /// Whether a failure is about its node.
+    /// Whether its node is among those of a failure's faults.
     is_concerned: bool,
+    /// Whether it is an error or a warning of a node that a failure names.
+    pub is_of_named_node: bool,
     /// Its entries from the last heal to the end of the load.
     after_heal: Option<Repetitions>,
 }
@@ -161,8 +163,10 @@ pub struct Search {
     focus: Vec<[f64; 2]>,
     /// The numbers and the times of the faults that none of them blames.
     harmless: Vec<(u32, [f64; 2])>,
-    /// The nodes that they are about.
+    /// The nodes of the faults that they blame, and those near them.
     concerned: BTreeSet<String>,
+    /// The nodes that they name.
+    named: BTreeSet<String>,
     searcher: Option<AhoCorasick>,
     /// The part of the sample that each node gets.
     sample_max: usize,
@@ -244,6 +248,7 @@ impl Search {
             focus: vec![],
             harmless: record.faults.iter().filter_map(active_time).collect(),
             concerned: BTreeSet::new(),
+            named: BTreeSet::new(),
             sample_max: SAMPLE_MAX / record.header.inventory.nodes().len().max(1),
         }
     }
@@ -255,6 +260,17 @@ impl Search {
             self.focus.extend(&blame.times_s);
             self.harmless.retain(|(number, _)| !blame.faults.contains(number));
             self.concerned.extend(blame.nodes.iter().cloned());
+        }
+        self
+    }
+
+    /// Puts the errors of these nodes first. `names`: what failures are about, which may be nodes or groups.
+    #[must_use]
+    pub fn naming<'a>(mut self, record: &Record, names: impl Iterator<Item = &'a str>) -> Search {
+        for name in names {
+            let groups = record.groups.iter().filter(|group| group.name == name);
+            self.named.extend(groups.flat_map(|group| &group.nodes).map(ToString::to_string));
+            self.named.insert(name.into());
         }
         self
     }
@@ -346,7 +362,8 @@ impl Logs {
         self.mentions.values_mut().for_each(|all| all.sort_by_key(|excerpt| excerpt.at));
         self.patterns.sort_by_key(|new| {
             let kind = (new.weight, !new.is_from_start, new.first.severity, new.is_concerned);
-            (Reverse((new.has_value, new.in_focus.is_some(), kind)), new.shown().0)
+            let rank = (new.has_value, new.is_of_named_node, new.in_focus.is_some(), kind);
+            (Reverse(rank), new.shown().0)
         });
     }
 
@@ -410,7 +427,7 @@ impl Logs {
         if !is_in_time || new.is_from_start || new.title.contains("he above exception") {
             return false;
         }
-        let Some(leader) = new_leader else {
+        let Some(leader) = new_leader.filter(|_| !new.is_of_named_node) else {
             return new.weight > 0 || new.first.severity > Some(Severity::Info);
         };
         // One line is enough for a new leader, and the warnings around that are routine.

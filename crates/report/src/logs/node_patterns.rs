@@ -118,6 +118,7 @@ impl<'a> NodePatterns<'a> {
             after_heal: None,
             weight: pattern::weight(&message),
             is_concerned: self.search.concerned.contains(self.node),
+            is_of_named_node: severity > Severity::Info && self.search.named.contains(self.node),
         });
         Some(position)
     }

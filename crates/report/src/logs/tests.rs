@@ -44,6 +44,41 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
 }
 
 #[test]
+fn padded_level_or_late_line_begins_an_entry() {
+    for (usual, error) in [
+        (" INFO serving", " WARN no majority"),
+        ("   9.001s  INFO serving", "  11.250s  WARN no majority"),
+        (" info: serving", " warn: no majority"),
+    ] {
+        let logs = logs(&[(9, usual), (11, usual), (11, error), (11, error)], &[]);
+        assert_eq!(titles(&logs), [(error, 2)]);
+    }
+    let without_level = logs(&[(9, "  serving"), (11, "  cannot connect")], &[]);
+    assert_eq!(titles(&without_level), [("  cannot connect", 1)]);
+    let trace = logs(&[(11, "Error: lost\n    at send (a.js:1) {\n  error: 'refused'\n}")], &[]);
+    assert_eq!(titles(&trace), [("Error: lost", 1)]);
+}
+
+#[test]
+fn errors_of_a_named_node_come_first() {
+    let record = fixtures::record();
+    let search = Search::new(&record, vec![]).naming(&record, ["push"].into_iter());
+    let mut logs = Logs::default();
+    for (node, second, text) in [
+        ("db", 11, "database system was not properly shut down"),
+        ("db", 12, "promoted to primary"),
+        ("push", 13, "WARN the consumer has stopped"),
+    ] {
+        logs.add(
+            node,
+            &[Line { at: Time(second * 1_000_000_000), text: text.as_bytes() }],
+            &search,
+        );
+    }
+    assert_eq!(titles(&logs)[0].0, "WARN the consumer has stopped");
+}
+
+#[test]
 fn only_an_error_that_keeps_its_pace_is_still_repeated() {
     let is_repeated = |first: u64, last: u64, count| {
         let [first, last, end] = [first, last, 40].map(|second| Time(second * 1_000_000_000));

@@ -1,6 +1,7 @@
 //! The history of runs as text, HTML, JSON and CSV. All functions take the runs in the order of their start.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,11 +17,16 @@ use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
 use firedrill_judge::key_figures::Metric;
+use firedrill_text::quantity::Span;
 
 /// How many of the latest changes of a figure are shown.
 const CHANGES_SHOWN: usize = 3;
 /// How many locations of a scenario have their trends shown, those with the latest runs.
 const SERIES_SHOWN: usize = 5;
+const DAY_SECONDS: u64 = 86_400;
+
+/// The addresses of the runs' pages, by the names of the runs.
+type Links<'a> = BTreeMap<&'a str, String>;
 
 /// The JSON document.
 #[derive(Debug, Serialize, Deserialize)]
@@ -68,8 +74,21 @@ struct Overview {
 
 #[derive(Debug, Serialize)]
 struct Failure {
+    run: String,
     began: String,
     reason: String,
+}
+
+/// A change of a figure.
+#[derive(Debug, Serialize)]
+struct ShownChange<'a> {
+    /// `worse` or `better`.
+    word: &'static str,
+    /// The location of its series, if there are several.
+    place: String,
+    text: &'a str,
+    /// The first run of the new level.
+    run: &'a str,
 }
 
 impl Overview {
@@ -87,13 +106,18 @@ impl Overview {
         charts
     }
 
-    /// The latest changes of each figure: `worse` or `better`, the location, and the change.
-    fn changes(&self) -> Vec<[String; 3]> {
+    /// The latest changes of each figure.
+    fn changes(&self) -> Vec<ShownChange<'_>> {
         let mut all = vec![];
         for (place, trend) in self.charts() {
             for change in &trend.changes[trend.changes.len().saturating_sub(CHANGES_SHOWN)..] {
                 let word = if change.is_worse { Difference::Worse } else { Difference::Better };
-                all.push([word.label().into(), place.clone(), change.text.clone()]);
+                all.push(ShownChange {
+                    word: word.label(),
+                    place: place.clone(),
+                    text: &change.text,
+                    run: &change.run,
+                });
             }
         }
         all
@@ -166,7 +190,7 @@ fn overview(drill: &Drill<&RunSummary>, options: &Options) -> Option<Overview> {
 /// When a run began, and why it did not pass. `None`: it has no reason.
 fn failure(run: &RunSummary) -> Option<Failure> {
     let reason = run.reason.as_ref()?;
-    Some(Failure { began: run.began.clone(), reason: one_line(reason) })
+    Some(Failure { run: run.run.clone(), began: run.began.clone(), reason: one_line(reason) })
 }
 
 /// Start, verdict, the figures, and the name. A run that did not start has its reason in place of a name.
@@ -216,13 +240,13 @@ fn scenario_text(overview: &Overview, runs: &[&RunSummary], options: &Options) -
     out += &table(&charts);
 
     let paragraph = |text: &str| wrap("", text).join("\n") + "\n";
-    for [word, place, change] in overview.changes() {
-        out += &paragraph(&format!("{word}{place}: {change}"));
+    for ShownChange { word, place, text, run } in overview.changes() {
+        out += &paragraph(&format!("{word}{place}: {text}, first in {}", one_line(run)));
     }
-    if let Some(Failure { began, reason }) = &overview.last_failure {
+    if let Some(Failure { began, reason, .. }) = &overview.last_failure {
         out += &paragraph(&format!("latest failure ({}): {reason}", date(began)));
     }
-    if let Some(Failure { began, reason }) = &overview.without_verdict {
+    if let Some(Failure { began, reason, .. }) = &overview.without_verdict {
         out += &paragraph(&format!("no verdict ({}): {reason}", date(began)));
     }
     out
@@ -316,17 +340,29 @@ pub fn page(
         .filter_map(|drill| Some((overview(&drill, options)?, drill.results)))
         .collect();
     all.sort_by_key(|(overview, _)| Reverse(urgency(overview)));
+    let url = |run: &RunSummary| Some(html::relative_url(&link(Path::new(run.page.as_ref()?))?));
+    let links: Links = runs.iter().filter_map(|run| Some((run.run.as_str(), url(run)?))).collect();
     let scenarios: Vec<Value> = all
         .iter()
-        .map(|(overview, runs)| describe_scenario(overview, runs, options, link))
+        .map(|(overview, runs)| describe_scenario(overview, runs, options, &links))
         .collect();
     let context = serde_json::json!({
         "scenarios": scenarios,
         "systems": coverage::systems(runs, options),
         "now": options.now.to_string(),
-        "stale": humantime::format_duration(options.stale).to_string().replace("day", " day"),
+        "stale": describe_age(options.stale),
+        "links": links,
     });
     html::render("history.html", &context)
+}
+
+/// Whole days in words, and other times as in a scenario.
+fn describe_age(age: Duration) -> String {
+    if age.as_secs().is_multiple_of(DAY_SECONDS) {
+        plural((age.as_secs() / DAY_SECONDS) as usize, "day")
+    } else {
+        Span(age).to_string()
+    }
 }
 
 /// The reasons why a scenario needs attention, the most important first. A greater value is more urgent.
@@ -342,16 +378,15 @@ fn describe_scenario(
     overview: &Overview,
     runs: &[&RunSummary],
     options: &Options,
-    link: &dyn Fn(&Path) -> Option<String>,
+    links: &Links,
 ) -> Value {
     let describe_run = |run: &&RunSummary| {
-        let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
         serde_json::json!({
             "cells": row(run),
             "status": verdict(run),
             "sign": sign(run),
             "reason": run.reason,
-            "url": path.as_deref().map(html::relative_url),
+            "url": links.get(run.run.as_str()),
         })
     };
     serde_json::json!({
@@ -415,7 +450,7 @@ mod tests {
         2026-12-23 03:00:00  refused  -       -          -             not run: blackout
         verdicts         ✓✓✓✓✓✓✓✓✓✓✓✗-
         trend of outage  ▃▃▃▃▃▃▃█████   worse
-        worse: outage 500 ms -> 2.01 s since 2026-12-08
+        worse: outage 500 ms -> 2.01 s since 2026-12-08, first in r8
         latest failure (2026-12-12 03:00:00): recovery: too slow
 
         other on local: 1 run, last pass 2026-12-23 03:00:00
@@ -460,6 +495,25 @@ mod tests {
         let failed = RunSummary { verdict: Status::Fail, ..summary(1, 1.0) };
         assert_eq!(last_verdicts(&[failed, omitted.clone()]), ["fail"]);
         assert_eq!(last_verdicts(&[omitted, summary(24, 1.0)]), ["pass"]);
+    }
+
+    #[test]
+    fn page_links_the_runs_that_it_names() {
+        let mut runs: Vec<_> =
+            (1..=12).map(|day| summary(day, if day > 7 { 2e3 } else { 500.0 })).collect();
+        runs.iter_mut().for_each(|run| run.page = Some(run.run.clone()));
+        runs[11].verdict = Status::Fail;
+        runs[11].reason = Some("`recovery` is too slow".into());
+        let options = Options { stale: Duration::from_secs(90 * DAY_SECONDS), ..options() };
+        let page = page(&runs, &options, &|path| Some(path.display().to_string())).unwrap();
+        let page = page.replace("&#x2f;", "/");
+        for part in [
+            "first in <a href=\"./r8\">r8</a>",
+            "(<a href=\"./r12\">2026-12-12 03:00:00</a>): <code>recovery</code> is",
+            "without a run for 90 days:",
+        ] {
+            assert!(page.contains(part), "{part}\n{page}");
+        }
     }
 
     #[test]

@@ -24,6 +24,9 @@ const FACTOR_MIN: f64 = 1.2;
 const T_MIN: f64 = 5.0;
 /// With this many degrees of freedom, t must be twice as high.
 const FREEDOM_OF_DOUBLED_T: f64 = 6.0;
+/// Two levels need no such t if each has this many runs, and their closest runs differ by this factor.
+const APART_RUNS_MIN: usize = 5;
+const APART_FACTOR: f64 = 2.0;
 /// The least standard deviation of the logarithms, for runs with equal values.
 const NOISE_MIN: f64 = 0.02;
 /// One of this many runs at each end of a level counts only as much as its neighbour.
@@ -138,8 +141,17 @@ impl Scale {
         let noise = ((squares_a + squares_b) / freedom).sqrt().max(NOISE_MIN);
         let error = noise * (1.0 / before.len() as f64 + 1.0 / after.len() as f64).sqrt();
         let t = (new - old).abs() / error;
-        (t > T_MIN * (1.0 + FREEDOM_OF_DOUBLED_T / freedom)).then_some(t)
+        let is_high = t > T_MIN * (1.0 + FREEDOM_OF_DOUBLED_T / freedom);
+        (is_high || are_apart(before, after)).then_some(t)
     }
+}
+
+/// Whether a wide gap separates all runs of one level from all of the other. Then their noise does not matter.
+fn are_apart(before: &[f64], after: &[f64]) -> bool {
+    let lowest = |logs: &[f64]| logs.iter().copied().fold(f64::INFINITY, f64::min);
+    let highest = |logs: &[f64]| logs.iter().copied().fold(f64::NEG_INFINITY, f64::max);
+    let gap = f64::max(lowest(after) - highest(before), lowest(before) - highest(after));
+    before.len().min(after.len()) >= APART_RUNS_MIN && gap >= APART_FACTOR.ln()
 }
 
 /// The start of the latest level for which the runs are closest to their levels. `before`: the start of the level
@@ -218,6 +230,19 @@ mod tests {
     #[test]
     fn earlier_outlier_hides_no_change() {
         assert_eq!(found(&[(2e3, 5), (6e4, 1), (2e3, 6), (6e3, 3)]), [(12, 14)]);
+    }
+
+    #[test]
+    fn wide_gap_between_noisy_levels_is_a_change() {
+        // The shares of failed operations, in percent.
+        let good = [0.2, 4.8, 1.1, 0.0, 3.9, 0.5, 2.7];
+        let bad = [14.2, 19.0, 15.1, 27.5, 16.3];
+        let starts = |levels: &[&[f64]]| -> Vec<usize> {
+            changes(&levels.concat(), 0.25).iter().map(|one| one.since).collect()
+        };
+        assert_eq!(starts(&[&good, &bad]), [7]);
+        assert_eq!(starts(&[&good, &bad, &good, &good]), [7, 12]);
+        assert_eq!(starts(&[&good, &bad[..2], &good]), [0; 0]);
     }
 
     #[test]

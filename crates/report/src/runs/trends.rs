@@ -63,7 +63,7 @@ pub(super) struct Change {
     to: f64,
     /// The start and the name of the first run of the new level.
     since: String,
-    run: String,
+    pub run: String,
     /// The labels of the run before it, and its own.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     labels: BTreeMap<String, [String; 2]>,

@@ -80,6 +80,12 @@ impl Actions<'_> {
             ActionKind::Noticed | ActionKind::Note { .. } => {}
             _ => return Err(Rejection::Plan("only the drill itself takes this action")),
         }
+        if let ActionKind::Skip { fault }
+        | ActionKind::InjectNow { fault }
+        | ActionKind::Heal { fault } = kind
+        {
+            timeline.note_intervention(fault);
+        }
         self.context.record_action(Some(by), kind);
         Ok(())
     }

@@ -7,8 +7,8 @@ use super::nodes::NodeStates;
 use super::timeline::Timeline;
 use firedrill_core::event::EventKind;
 use firedrill_platform::Target;
-use firedrill_record::history::action::ActionKind;
-use firedrill_record::history::{Fact, FaultMark, FaultSpan, NodeEventKind, Time};
+use firedrill_record::history::action::{Action, ActionKind};
+use firedrill_record::history::{Fact, FaultMark, FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 
 pub(super) struct Repairs<'a> {
@@ -30,36 +30,52 @@ impl<'a> Repairs<'a> {
         let spans: Vec<FaultSpan> =
             repairable.filter_map(|fault| timeline.span(fault.id).cloned()).collect();
         for span in spans {
-            let now = self.context.now();
-            if self.is_repaired(&span) && timeline.release(span.id, now) {
-                for node in &span.nodes {
-                    self.target.accept_repair(node).await;
-                }
-                self.context.emit(EventKind::Fact(Fact::Fault(span.id, FaultMark::Repaired, now)));
-                self.context.record_action(None, ActionKind::Repaired { fault: span.id });
+            let Some(at) = self.repaired_at(&span) else { continue };
+            if !timeline.release(span.id, self.context.now()) {
+                continue;
             }
+            timeline.note_intervention(span.id);
+            for node in &span.nodes {
+                self.target.accept_repair(node).await;
+            }
+            let repair = Action::new(at, None, ActionKind::Repaired { fault: span.id });
+            self.context.emit(EventKind::Fact(Fact::Fault(span.id, FaultMark::Repaired, at)));
+            self.context.emit(EventKind::Action(repair));
         }
     }
 
-    fn is_repaired(&mut self, span: &FaultSpan) -> bool {
-        let Some(injected) = &span.injected else { return false };
+    /// When the last of a fault's nodes ran again. `None`: one does not.
+    fn repaired_at(&mut self, span: &FaultSpan) -> Option<Time> {
+        let injected = span.injected.as_ref()?;
         let paused = self.target.paused_nodes().unwrap_or_default();
         self.were_paused.extend(paused.iter().map(|node| (span.id, node.clone())));
-        let runs_again = |node: &NodeId| {
+        let mut latest = None;
+        for node in &span.nodes {
             let was_paused = self.were_paused.contains(&(span.id, node.clone()));
-            !paused.contains(node) && self.is_started(node, injected.issued).unwrap_or(was_paused)
-        };
-        !span.nodes.is_empty() && span.nodes.iter().all(runs_again)
+            let runs_since = match self.last_start_or_end(node, injected.issued) {
+                _ if paused.contains(node) => return None,
+                Some(NodeEvent { kind: NodeEventKind::Started, at, .. }) if !was_paused => at,
+                // The platform has no event for the end of a pause.
+                Some(NodeEvent { kind: NodeEventKind::Started, .. }) | None if was_paused => {
+                    self.context.now()
+                }
+                _ => return None,
+            };
+            latest = latest.max(Some(runs_since));
+        }
+        latest
     }
 
-    /// Whether the last start or end of a node since a time is a start. `None`: it has had neither.
-    fn is_started(&self, node: &NodeId, since: Time) -> Option<bool> {
+    /// The last start or end of a node since a time.
+    fn last_start_or_end(&self, node: &NodeId, since: Time) -> Option<NodeEvent> {
+        use NodeEventKind::{Died, Ended, Started};
         let events = self.nodes.events.lock();
-        let own = events.iter().rev().filter(|event| event.node == *node);
-        own.take_while(|event| event.at >= since).find_map(|event| match event.kind {
-            NodeEventKind::Started => Some(true),
-            NodeEventKind::Ended(_) | NodeEventKind::Died(_) => Some(false),
-            _ => None,
-        })
+        events
+            .iter()
+            .rev()
+            .filter(|event| event.node == *node)
+            .take_while(|event| event.at >= since)
+            .find(|event| matches!(event.kind, Started | Ended(_) | Died(_)))
+            .cloned()
     }
 }

@@ -201,6 +201,9 @@ impl Schedule<'_> {
     /// Whether the load may end, given that no change is due or in progress.
     fn has_ended(&mut self) -> bool {
         let timeline = &mut *self.timeline;
+        if self.admission.prepared.is_some_and(|prepared| !prepared.scenario.has_fixed_length()) {
+            timeline.end_after_interventions();
+        }
         let is_open = timeline.ending() == Ending::Open || timeline.is_plan_held();
         if is_open || self.context.now() < timeline.end() {
             return false;

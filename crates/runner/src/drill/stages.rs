@@ -324,6 +324,7 @@ impl Drill {
         let agents = wait::announce("the agents of the faults".into(), target.prepare(upcoming));
         context.unless_stopped(agents).await?.map_err(Abort::failed)?;
 
+        context.unless_stopped(self.record_images(&inventory)).await?;
         context.emit(EventKind::NodesReady(inventory.clone()));
         self.options.book.complete(&inventory);
         if let Some(scenario) = self.scenario() {
@@ -332,6 +333,18 @@ impl Drill {
             }
         }
         Ok(inventory)
+    }
+
+    /// Records which version of the system is drilled.
+    async fn record_images(&self, inventory: &Inventory) {
+        let Some(containers) = self.target.containers() else { return };
+        let images =
+            futures::future::join_all(inventory.ids().map(|id| containers.image(id))).await;
+        for (node, image) in inventory.ids().zip(images) {
+            if let Some(image) = image {
+                self.context.emit(EventKind::Image(node.clone(), image));
+            }
+        }
     }
 
     /// Tests the workload's `url`, and creates the drivers.

@@ -24,6 +24,7 @@ use firedrill_platform::{
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::calls::CallFact;
 use firedrill_record::history::cluster::ClusterFact;
+use firedrill_record::history::image::Image;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
@@ -110,6 +111,13 @@ impl Network for Sites {
 }
 
 impl Containers for Sites {
+    fn image<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Image>> {
+        Box::pin(async {
+            let (containers, site, name) = self.ability(node, Target::containers).ok()?;
+            site.unless_gone(containers.image(&name)).await.ok()?
+        })
+    }
+
     fn traced_calls<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, TracedCalls> {
         Box::pin(async move {
             match self.ability(node, Target::containers) {

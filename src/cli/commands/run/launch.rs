@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use super::report_page::ReportPage;
 use crate::cli::CliError;
 use crate::cli::args::RunArgs;
 use crate::cli::args::steering::{Address, PermitArgs};
@@ -34,6 +35,8 @@ pub struct Launch<'a> {
     pub metrics: Option<PathBuf>,
     /// The address of the live page, if there is one.
     pub ui: Option<&'a Address>,
+    /// Takes over the page when the drill has ended. `None`: the page ends with the drill.
+    pub report_page: Option<&'a ReportPage>,
     /// Whether the control token is printed. It is not if a command gets it in its environment.
     pub prints_token: bool,
     /// Whether the drill continues until a person finishes it.
@@ -72,6 +75,7 @@ impl<'a> Launch<'a> {
             permit: &args.permit,
             metrics: args.metrics.clone(),
             ui: args.ui.as_ref(),
+            report_page: None,
             prints_token: true,
             is_open_ended: false,
             takes_any_fault: false,
@@ -94,6 +98,9 @@ impl<'a> Launch<'a> {
     ) -> Result<(RunReport, T), CliError> {
         let (session, for_session) =
             Session::start(self.drill, self.controller.clone(), self.takes_any_fault);
+        if let Some(earlier) = self.report_page {
+            earlier.close().await;
+        }
         let server = match self.ui {
             Some(address) => Some(Server::start(address, session.clone()).await?),
             None => None,
@@ -141,7 +148,11 @@ impl<'a> Launch<'a> {
         let (report, output) = tokio::join!(drill, companion(&session, server.as_ref()));
         let _ = display.join(); // a panic in the view was already printed
         if let Some(server) = server {
-            server.finish(page(&report)).await;
+            server.show_report(page(&report)).await;
+            match self.report_page {
+                Some(report_page) => report_page.keep(server).await,
+                None => server.stop().await,
+            }
         }
         Ok((report, output))
     }

@@ -11,13 +11,16 @@ pub mod in_cluster;
 pub mod launch;
 mod not_started;
 mod replan;
+mod report_page;
 mod results;
 pub mod signals;
 mod suite;
 
 use std::path::{Path, PathBuf};
 
+use self::report_page::ReportPage;
 use self::results::Results;
+use self::signals::Signals;
 use self::suite::Suite;
 use crate::cli::UsageError;
 use crate::cli::args::steering::PermitArgs;
@@ -77,7 +80,10 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
 
     let runtime = Runtime::multi_thread()?;
     let (controller, commands) = firedrill_runner::channel();
-    runtime.block_on(async { signals::forward_to(controller.clone(), is_open_ended) })?;
+    let forwarder =
+        runtime.block_on(async { signals::forward_to(controller.clone(), is_open_ended) })?;
+    let mut signals = runtime.block_on(async { Signals::listen() })?;
+    let report_page = ReportPage::default();
     let (generators, error) =
         match runtime.block_on(generators::accept(&args, &mut drills, &commands)) {
             Ok(generators) => (generators, None),
@@ -92,6 +98,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         commands,
         generators,
         is_open_ended,
+        report_page: &report_page,
         refusal,
         error,
         verbosity,
@@ -99,6 +106,8 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     };
     let (reports, error) = runtime.block_on(suite.run());
     let finished = results.finish(&reports, verbosity);
+    forwarder.abort();
+    runtime.block_on(report_page.serve_until(&mut signals));
     Ok(worst(results.exit(&reports), error.or(finished.err())))
 }
 

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::AbortHandle;
 
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime;
@@ -12,9 +13,36 @@ use firedrill_runner::{Command, Controller, operator};
 
 const FINISH_LIMIT: Duration = Duration::from_secs(1);
 
-/// Turns signals into commands until the runtime ends. Must be called within a runtime. `finishes`: the first signal
-/// is the regular end of the drill.
-pub fn forward_to(controller: Controller, finishes: bool) -> Result<(), CliError> {
+/// Receives the signals that end a drill. Each instance gets all of them.
+pub struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+    hangup: Signal,
+}
+
+impl Signals {
+    /// Must be called within a runtime.
+    pub fn listen() -> Result<Signals, CliError> {
+        Ok(Signals {
+            interrupt: signal(SignalKind::interrupt()).map_err(CliError::Signals)?,
+            terminate: signal(SignalKind::terminate()).map_err(CliError::Signals)?,
+            hangup: signal(SignalKind::hangup()).map_err(CliError::Signals)?,
+        })
+    }
+
+    /// Waits for a signal, and returns its name.
+    pub async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.interrupt.recv() => "Ctrl-C",
+            _ = self.terminate.recv() => "SIGTERM",
+            _ = self.hangup.recv() => "SIGHUP",
+        }
+    }
+}
+
+/// Turns signals into commands until the runtime ends, or the returned task is aborted. Must be called within a
+/// runtime. `finishes`: the first signal is the regular end of the drill.
+pub fn forward_to(controller: Controller, finishes: bool) -> Result<AbortHandle, CliError> {
     forward_with(controller, finishes, "healing all faults, then reporting")
 }
 
@@ -23,17 +51,11 @@ pub fn forward_with(
     controller: Controller,
     mut finishes: bool,
     next_step: &'static str,
-) -> Result<(), CliError> {
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::Signals)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::Signals)?;
-    let mut hangup = signal(SignalKind::hangup()).map_err(CliError::Signals)?;
-    runtime::spawn(async move {
+) -> Result<AbortHandle, CliError> {
+    let mut signals = Signals::listen()?;
+    let task = runtime::spawn(async move {
         loop {
-            let name = tokio::select! {
-                _ = interrupt.recv() => "Ctrl-C",
-                _ = terminate.recv() => "SIGTERM",
-                _ = hangup.recv() => "SIGHUP",
-            };
+            let name = signals.next().await;
             if std::mem::take(&mut finishes) && !controller.is_stopped() {
                 terminal::say(&format!("{name}: {next_step}"));
                 let user = operator::user();
@@ -52,5 +74,5 @@ pub fn forward_with(
             }
         }
     });
-    Ok(())
+    Ok(task.abort_handle())
 }

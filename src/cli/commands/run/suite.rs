@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::launch::Launch;
 use super::replan::{check_unchanged, has_moving_nodes, plan_again};
+use super::report_page::ReportPage;
 use super::results::Results;
 use super::{attempts, child};
 use crate::cli::args::run::RunArgs;
@@ -34,6 +35,7 @@ pub struct Suite<'a> {
     pub generators: Option<Arc<Generators>>,
     /// Whether the drill continues until a person finishes it.
     pub is_open_ended: bool,
+    pub report_page: &'a ReportPage,
     /// Why this process must not drill, such as a CronJob that started too late.
     pub refusal: Option<String>,
     /// The first error of firedrill itself, such as a report that cannot be written. No drill starts after it.
@@ -128,6 +130,7 @@ impl Suite<'_> {
         let show = terminal::show(self.verbosity);
         let launch = Launch {
             is_open_ended: self.is_open_ended,
+            report_page: Some(self.report_page),
             generators: self.generators.clone(),
             ..Launch::of_run(self.args, &runner, drill, &self.controller, show, self.logs)
         };

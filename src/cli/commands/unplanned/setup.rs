@@ -146,6 +146,7 @@ impl Drill<'_> {
             notes: vec![],
             replaces: vec![],
             ui: listen,
+            report_page: None,
             prints_token,
             is_open_ended: until.is_some(),
             takes_any_fault: listen.is_some(),

@@ -287,7 +287,10 @@ impl State {
             }
             EventKind::Test(_) => self.has_tests = true,
             EventKind::Node(event) | EventKind::GroupMember { event, .. } => {
-                self.observe(&event.node, &event.kind);
+                // The end of the nodes that the drill has started itself is no failure.
+                if self.stage != Some(Stage::Restore) {
+                    self.observe(&event.node, &event.kind);
+                }
                 return ("node", None);
             }
             EventKind::LoadEnded(_) => {

@@ -19,7 +19,11 @@ const LOST = "No connection to firedrill, so this page is out of date. If the dr
 
 /** @param {string} text */
 function showMessage(text) {
-  message.textContent = text;
+  // Each second part is between backticks.
+  const parts = text.split("`").map((part, at) => {
+    return at % 2 ? Object.assign(document.createElement("code"), { textContent: part }) : part;
+  });
+  message.replaceChildren(...parts);
   message.hidden = !text;
 }
 
@@ -34,9 +38,20 @@ function update(old, next) {
   after.forEach((node, at) => {
     if (!before[at]) old.appendChild(node);
     else if (before[at].cloneNode().isEqualNode(node.cloneNode())) update(before[at], node);
-    else before[at].replaceWith(node);
+    else replace(before[at], node);
   });
   before.slice(after.length).forEach((node) => node.remove());
+}
+
+/**
+ * Replaces a node. If it has the focus, the first button of the new one gets it.
+ * @param {ChildNode} old
+ * @param {ChildNode} next
+ */
+function replace(old, next) {
+  const hadFocus = old.contains(document.activeElement);
+  old.replaceWith(next);
+  if (hadFocus && next instanceof HTMLElement) (next.querySelector("button") ?? next).focus({ preventScroll: true });
 }
 
 /** @returns {Promise<boolean>} Whether there is more to show. */
@@ -91,15 +106,21 @@ function ask(question) {
   return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
 }
 
-document.addEventListener("click", async ({ target }) => {
-  const { action, demand, question } = target instanceof HTMLButtonElement ? target.dataset : {};
+document.addEventListener("click", async (event) => {
+  if (!(event.target instanceof HTMLButtonElement)) return;
+  // The second half of a double click would repeat the action, or take the one that has replaced it.
+  if (event.detail > 1) return event.preventDefault();
+  const { action, demand, question } = event.target.dataset;
   if (question && !(await ask(question))) return;
   if (action) await send("POST", "actions", JSON.parse(action));
   if (demand) await send("PUT", `faults/${encodeURIComponent(demand)}`, {});
 });
 find(".people", HTMLFormElement).addEventListener("submit", async (event) => {
   event.preventDefault();
-  if (await send("POST", "actions", { action: "note", text: noteInput.value })) noteInput.value = "";
+  const text = noteInput.value;
+  if (!text) return;
+  noteInput.value = "";
+  if (!(await send("POST", "actions", { action: "note", text }))) noteInput.value ||= text;
 });
 // Enter in any field would send the form.
 nameInput.addEventListener("keydown", (event) => {
@@ -117,6 +138,7 @@ window.addEventListener("hashchange", () => location.reload());
 const form = find("#improvise", HTMLFormElement);
 const faultInput = find("[name=fault]", HTMLSelectElement);
 const nodesInput = find("[name=nodes]", HTMLInputElement);
+const hypothesisInput = find("[name=expect]", HTMLInputElement);
 const repairInput = find("[name=repair]", HTMLInputElement);
 let latestPreview = 0;
 
@@ -180,7 +202,10 @@ async function setUpForm() {
     const { line, request } = await preview();
     if (!request || !(await ask(`Inject ${line}?`))) return;
     const name = `${faultInput.value} ${nodesInput.value}`.slice(0, 100);
-    await send("PUT", `faults/${encodeURIComponent(name)}`, request);
+    const hypothesis = hypothesisInput.value;
+    hypothesisInput.value = "";
+    if (!(await send("PUT", `faults/${encodeURIComponent(name)}`, request))) hypothesisInput.value ||= hypothesis;
+    await preview();
   });
 }
 

@@ -78,6 +78,8 @@ pub(super) struct Timeline {
     /// Since when the plan is held. `origin`, `end` and the heals move when it continues.
     held_since: Option<Time>,
     is_steered: bool,
+    /// Whether people have taken a planned fault out of the plan's time, so that it may be over sooner.
+    is_ahead_of_plan: bool,
     end: Time,
     ending: Ending,
     end_of_plan: Option<Time>,
@@ -103,6 +105,7 @@ impl Timeline {
             blocked: None,
             held_since: None,
             is_steered: false,
+            is_ahead_of_plan: false,
             end: origin + plan.certain_load(),
             ending: Ending::WithPlan,
             end_of_plan: None,
@@ -220,6 +223,18 @@ impl Timeline {
             && let Some(healed) = self.last_heal()
         {
             self.end = self.end.min(healed + self.rest);
+        }
+    }
+
+    /// Notes that people have started, skipped, healed or repaired this fault.
+    pub fn note_intervention(&mut self, id: u32) {
+        self.is_ahead_of_plan |= self.is_planned(id);
+    }
+
+    /// Takes the time that people have saved off the load, once no fault is left.
+    pub fn end_after_interventions(&mut self) {
+        if self.is_ahead_of_plan && !self.is_plan_held() {
+            self.end_after_last_heal();
         }
     }
 
