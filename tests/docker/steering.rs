@@ -89,6 +89,7 @@ faults:
 checks: [linearizable, recovery: {within: 2m}]
 blast_radius: {nodes: 2}
 blind: true
+accept: [unmoved-leader]
 recover: 3s
 ";
     home.write("s.yaml", &format!("name: day\ntarget: {{{}}}{rest}", nodes.target()));

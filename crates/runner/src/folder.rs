@@ -247,11 +247,11 @@ mod tests {
     fn link_from_a_new_folder_leads_to_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        fs::create_dir_all(path("work/reports")).unwrap();
-        fs::write(path("work/reports/r.html"), "").unwrap();
-        symlink("work/reports", path("link")).unwrap();
-        let link = |from| relative(&path("work/reports/r.html"), &path(from)).unwrap();
-        assert_eq!(link("work/../public/h.html"), Path::new("../work/reports/r.html"));
+        fs::create_dir_all(path("job/reports")).unwrap();
+        fs::write(path("job/reports/r.html"), "").unwrap();
+        symlink("job/reports", path("link")).unwrap();
+        let link = |from| relative(&path("job/reports/r.html"), &path(from)).unwrap();
+        assert_eq!(link("job/../public/h.html"), Path::new("../job/reports/r.html"));
         assert_eq!(link("link/new/h.html"), Path::new("../r.html"));
     }
 

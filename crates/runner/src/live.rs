@@ -151,6 +151,7 @@ fn blind_record(record: Record) -> Record {
         dropped: record.dropped,
         load: record.load,
         end_of_plan: record.end_of_plan,
+        end: record.end.map(|end| End { at: end.at, aborted: None, left_behind: vec![] }),
         subscriptions: record.subscriptions,
         actions: record.actions.into_iter().filter(|action| is_public(&action.kind)).collect(),
         ..Record::empty(header)

@@ -71,12 +71,14 @@ fn only_the_control_token_acts_and_blind_watchers_see_no_fault() {
         "bar fault",
         "all-is-well",
         "fault 1",
+        "ended early",
     ] {
         assert!(!seen.contains(secret), "{secret}: {seen}");
     }
     drill.wait_for("the page shows the report");
     let report = watch.call("GET /view", "", 200)["report"].to_string();
-    assert!(report.contains("All faults are healed") && !report.contains("Usual causes"));
+    let (top, _) = report.split_once("</section>").unwrap();
+    assert!(top.contains("All faults are healed") && !top.contains("Usual causes"), "{top}");
     drill.interrupt().expect(3, &["stopped by ops"]);
     home.run(&format!("report {} --markdown day.md", home.run_folder().display())).expect(0, &[]);
     assert!(home.read("day.md").contains("**Restored:** all faults are healed"));
@@ -89,7 +91,7 @@ fn page_lists_each_fault_whose_hypothesis_has_no_mark() {
     let mut drill = home.start("run s.yaml --ui");
     let api = Api::of(&mut drill, "control");
     for number in 1..=8 {
-        let request = format!("{{pause: {{nodes: n2}}, expect: guess-{number}}}");
+        let request = format!("{{inject: {{pause: {{nodes: n2}}}}, expect: guess-{number}}}");
         api.call("PUT /faults/short", &request, 200);
         api.call("DELETE /faults/short", "", 200);
     }
