@@ -75,7 +75,8 @@ pub(super) fn timeline(
     Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 
-/// Covers the load, the tests, the faults, the samples and the deliveries, but not the nodes' start and end.
+/// Covers the load, the tests, the faults with their steps, the samples and the deliveries, but not the nodes' start
+/// and end.
 fn axis(record: &Record) -> Option<Axis> {
     let load = record.operations.iter().filter(|o| o.stage == Stage::Load);
     let load = load.flat_map(|o| [o.invoked, o.returned.unwrap_or(o.invoked)]);
@@ -85,6 +86,7 @@ fn axis(record: &Record) -> Option<Axis> {
     let times = load
         .chain(record.actions.iter().map(|action| action.at))
         .chain(tests.flat_map(|test| [test.from, test.to.max(test.from)]))
+        .chain(record.runbooks.steps.iter().filter_map(|step| step.to))
         .chain(record.dropped.iter().copied())
         .chain(changes.flat_map(|change| [change.issued, change.effective]))
         .chain(record.probe_samples().map(|sample| sample.at))
