@@ -22,7 +22,7 @@ pub(super) fn used(scenario: &Scenario, spec: &Kubernetes) -> BTreeSet<(Namespac
     for field in scenario.clone().secrets() {
         if let Some(Reference::Kubernetes(reference)) = field.secret.reference() {
             let (namespace, name, _) = parse(spec, reference);
-            if spec.namespaces().iter().any(|own| *own == namespace.name) {
+            if spec.namespaces().contains(&namespace.name) {
                 all.insert((namespace, name.into()));
             }
         }
