@@ -29,7 +29,7 @@ pub struct LiveCheck {
 pub struct Snapshot {
     /// The map and the timeline, as HTML.
     pub timeline: String,
-    /// The timeline of what users notice, if the scenario is `blind`.
+    /// The timeline with only the clients' view, if the scenario is `blind`.
     pub blind_timeline: String,
     /// The checks.
     pub checks: Vec<LiveCheck>,
@@ -142,8 +142,8 @@ fn render_blind_timeline(report: &RunReport, record: Record) -> String {
     render_timeline(&blind_report, &record, &[])
 }
 
-/// Takes from a record only what the users of the system notice, and the team's own notes. The list names what is
-/// allowed, so that a new part of the record stays hidden.
+/// Takes from a record only what the users of the system notice, and the team's own notes. It lists the allowed
+/// fields, so that a new part of the record stays hidden.
 fn blind_record(record: Record) -> Record {
     let header = Header { workload: record.header.workload, ..Header::default() };
     Record {

@@ -6,7 +6,7 @@ use super::Time;
 
 /// The name of an action that came through the API without one.
 pub const BY_API: &str = "API";
-/// The names that stand in for a missing one.
+/// The names that replace a missing one.
 const PLACEHOLDERS: [&str; 3] = [BY_API, "browser", "firedrill"];
 
 /// An action that took effect.

@@ -36,9 +36,9 @@ fn is_padded(line: &[u8]) -> bool {
     let start = String::from_utf8_lossy(&line[..line.len().min(LEVEL_READ)]);
     let is_time = |word: &&str| word.starts_with(|c: char| c.is_ascii_digit());
     let Some(word) = start.split_whitespace().find(|word| !is_time(word)) else { return false };
-    let word = word.trim_matches(['[', ']', ':']);
     // Node.js indents the fields of an error, such as `  error:`, by two spaces.
-    let may_be_field = line.starts_with(b"  ");
+    let may_be_field = line.starts_with(b"  ") && word.ends_with(':');
+    let word = word.trim_matches(['[', ']', ':']);
     LEVELS.iter().any(|level| word == *level || !may_be_field && word.eq_ignore_ascii_case(level))
 }
 

@@ -309,7 +309,7 @@ impl Search {
         let text = String::from_utf8_lossy(&line[..line.len().min(LINE_READ)]);
         match pattern::java_title(&plain(&text)) {
             Some(title) if self.find(line).next().is_none() => self.shown(title.as_bytes()),
-            _ => self.shown(line),
+            _ => self.shown(line.trim_ascii_start()),
         }
     }
 

@@ -48,13 +48,14 @@ fn padded_level_or_late_line_begins_an_entry() {
     for (usual, error) in [
         (" INFO serving", " WARN no majority"),
         ("   9.001s  INFO serving", "  11.250s  WARN no majority"),
+        ("        info  serving", "     warning  no majority"),
         (" info: serving", " warn: no majority"),
     ] {
         let logs = logs(&[(9, usual), (11, usual), (11, error), (11, error)], &[]);
-        assert_eq!(titles(&logs), [(error, 2)]);
+        assert_eq!(titles(&logs), [(error.trim(), 2)]);
     }
     let without_level = logs(&[(9, "  serving"), (11, "  cannot connect")], &[]);
-    assert_eq!(titles(&without_level), [("  cannot connect", 1)]);
+    assert_eq!(titles(&without_level), [("cannot connect", 1)]);
     let trace = logs(&[(11, "Error: lost\n    at send (a.js:1) {\n  error: 'refused'\n}")], &[]);
     assert_eq!(titles(&trace), [("Error: lost", 1)]);
 }

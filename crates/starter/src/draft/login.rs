@@ -83,7 +83,7 @@ impl Component {
             let (user, password) = url::login(text)?;
             let address = text[url::credentials(text)?.end + 1..].trim_end();
             let (hosts, path) = address.split_once('/').unwrap_or((address, ""));
-            // A file with several settings is no URL.
+            // A file with several settings is not a URL.
             if !server.is_host_in(hosts) || text.trim().contains(char::is_whitespace) {
                 return None;
             }

@@ -9,7 +9,7 @@ use crate::cli::steering::Server;
 use crate::cli::terminal;
 use firedrill_text::quantity::Span;
 
-/// How long the report is served to a user at a terminal, who can end that.
+/// How long the report is served at a terminal, where Ctrl-C can end that.
 const ATTENDED_TIME: Duration = Duration::from_secs(600);
 /// The same for a script, which waits for the exit code.
 const UNATTENDED_TIME: Duration = Duration::from_secs(30);

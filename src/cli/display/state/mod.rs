@@ -287,7 +287,7 @@ impl State {
             }
             EventKind::Test(_) => self.has_tests = true,
             EventKind::Node(event) | EventKind::GroupMember { event, .. } => {
-                // The end of the nodes that the drill has started itself is no failure.
+                // The end of the nodes that the drill has started itself is not a failure.
                 if self.stage != Some(Stage::Restore) {
                     self.observe(&event.node, &event.kind);
                 }
