@@ -51,6 +51,21 @@ fn service_is_back_when_its_rare_request_is() {
 }
 
 #[test]
+fn backlog_after_a_pause_counts_only_once_as_its_uncertainty() {
+    // The first answer comes 11 s after the injection, and the backlog then delays each operation by 1 s.
+    let mut record = mix(2, 0.0..0.0);
+    record.header.workload.timeout = Span::secs(20);
+    for operation in &mut record.operations {
+        if (ms(6000.0)..ms(19_000.0)).contains(&operation.invoked) {
+            let late = operation.invoked + Span::secs(1).0;
+            operation.returned = Some(late.max(ms(17_000.0)));
+        }
+    }
+    let codes = [8, 10].map(|limit| judge(&record, limit).code);
+    assert_eq!(codes, [Code::NotRecovered, Code::EndedByHeal]);
+}
+
+#[test]
 fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
     let finding = judge(&record, 5);

@@ -105,7 +105,7 @@ pub fn find(load: &Load, window: Duration, shortest: Duration) -> Vec<Gap> {
         && !is_random_failure_run(load, last.returned, load.ended_at)
     {
         let (from, to) = (last.returned, load.ended_at);
-        let last_failure = last_sign_of_outage(load, from, to, Some(window / 2));
+        let last_failure = last_sign_of_outage(load, from, to, Some(to - window / 2));
         let resolution = last.waited() + normal;
         found.push(Gap { from, to, answered: to, resolution, last_failure });
     }
@@ -132,12 +132,12 @@ fn gap(
         return None;
     }
 
-    // An operation that had waited longer than this at `to` was not served, whatever its outcome.
+    // An operation that had waited longer than this at the first answer was not served, whatever its outcome.
     let max_wait = usual.saturating_mul(2);
     let inside = load.between(last.returned, to);
     let is_pause = waited || has_several_overdue(inside, to, max_wait);
-    let pause_limit = if is_pause { Some(max_wait) } else { None };
-    let last_failure = last_sign_of_outage(load, from, to, pause_limit);
+    let overdue_before = if is_pause { Some(answer.returned - max_wait) } else { None };
+    let last_failure = last_sign_of_outage(load, from, to, overdue_before);
 
     // Service may have ended before the last answer returned, or only when the next operation failed.
     let first_invoked = inside.iter().find(|p| !p.is_dropped()).map_or(to, Point::at);
@@ -208,15 +208,15 @@ fn runner_stall(load: &Load, from: Time, to: Time) -> Duration {
 }
 
 /// Returns the last operation which shows that service was not back just before `to`: it did not succeed, or, if all
-/// operations had to wait, it had already waited longer than `max_wait`.
+/// operations had to wait, it was sent before `overdue_before`.
 fn last_sign_of_outage(
     load: &Load,
     from: Time,
     to: Time,
-    max_wait: Option<Duration>,
+    overdue_before: Option<Time>,
 ) -> Option<Time> {
     let before = load.between(from, to).iter().rev();
-    let waited = |p: &Point| max_wait.is_some_and(|max_wait| p.at() + max_wait < to);
+    let waited = |p: &Point| overdue_before.is_some_and(|before| p.at() < before);
     let mut failures = before.filter(|p| !p.is_dropped() && (!p.is_ok() || waited(p)));
     failures.find(|p| !load.has_met_stall(p)).map(Point::at)
 }
