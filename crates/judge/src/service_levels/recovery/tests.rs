@@ -66,6 +66,22 @@ fn backlog_after_a_pause_counts_only_once_as_its_uncertainty() {
 }
 
 #[test]
+fn backlog_that_drains_does_not_shorten_its_pause() {
+    // The first answer comes 11 s after the injection, and the backlog is gone 3 s later.
+    let mut record = mix(2, 0.0..0.0);
+    record.header.workload.timeout = Span::secs(20);
+    for operation in &mut record.operations {
+        let sent = operation.invoked.as_secs_f64() * 1e3;
+        if (6000.0..20_000.0).contains(&sent) {
+            operation.returned = Some(ms(17_002.0 + (sent - 6000.0) * 3.0 / 14.0));
+        }
+    }
+    let finding = judge(&record, 10);
+    assert_eq!(finding.code, Code::NotRecovered, "{finding:?}");
+    assert!((finding.figures["longest_outage_ms"] - 11_000.0).abs() < 50.0, "{finding:?}");
+}
+
+#[test]
 fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
     let finding = judge(&record, 5);

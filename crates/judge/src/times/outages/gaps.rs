@@ -90,12 +90,7 @@ pub fn find(load: &Load, window: Duration, shortest: Duration) -> Vec<Gap> {
     for answer in load.answers().map(Success::from_point) {
         let normal = normal(last.returned, answer.returned);
         if answer.returned.since(last.returned) > normal {
-            let mut usual = usual_latency(load, answer.returned, window);
-            if usual > NOTICEABLE {
-                // If answers come in batches, the later operations wait too. Only the fastest shows the latency.
-                let sent = load.between(last.returned, answer.returned).iter();
-                usual = sent.filter(|p| p.is_ok()).map(Point::duration).fold(usual, Duration::min);
-            }
+            let usual = latency_after_gap(load, last.returned, answer.returned, window);
             found.extend(gap(load, last, answer, usual, normal));
         }
         last = answer;
@@ -236,6 +231,23 @@ pub fn normal_gap(load: &Load) -> Duration {
         last = Some(answer);
     }
     longest.min(STEADY_GAP.max(interval * 5)).max(interval * 2)
+}
+
+/// Returns how long an operation takes once the service is back, after a time without any answer.
+fn latency_after_gap(load: &Load, from: Time, answered: Time, window: Duration) -> Duration {
+    let usual = usual_latency(load, answered, window);
+    if usual <= NOTICEABLE {
+        return usual;
+    }
+    // If answers come in batches, the later operations wait too. Only the fastest shows the latency.
+    let successes = |to| load.between(from, to).iter().filter(|p| p.is_ok());
+    let fastest = successes(answered).map(Point::duration).fold(usual, Duration::min);
+    if successes(answered).all(|p| p.duration() <= fastest.saturating_mul(3)) {
+        return fastest;
+    }
+    // Operations have piled up in a pause, and delay the others until the system has answered them all.
+    let drained = successes(answered).map(Point::returned).fold(answered, Time::max);
+    successes(drained + window).map(Point::duration).fold(fastest, Duration::min)
 }
 
 /// Returns the 95th percentile of latency for operations invoked in the window after `from`.
