@@ -278,6 +278,13 @@ impl<'a> Load<'a> {
         self.has_stall(from, returned.unwrap_or(point.at() + timeout))
     }
 
+    /// Whether an operation had no answer after this time, in which the runner did not stall. A later stall does not
+    /// explain that wait.
+    pub fn has_waited(&self, point: &Point, length: Duration) -> bool {
+        let end = point.at() + length;
+        !point.is_dropped() && point.returned() > end && !self.has_stall(point.at(), end)
+    }
+
     /// Whether all operations of an interval succeeded.
     pub fn has_no_errors(&self, from: Time, to: Time) -> bool {
         self.between(from, to).iter().all(Point::is_ok)

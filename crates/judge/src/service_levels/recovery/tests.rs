@@ -82,6 +82,23 @@ fn backlog_that_drains_does_not_shorten_its_pause() {
 }
 
 #[test]
+fn stall_at_the_end_of_a_pause_does_not_explain_it() {
+    // The runner stalls from 15.8 s to 15.95 s, and all operations since the injection are answered at 16.1 s.
+    let mut record = mix(2, 0.0..0.0);
+    record.header.workload.timeout = Span::secs(20);
+    for operation in &mut record.operations {
+        if (ms(15_800.0)..ms(15_950.0)).contains(&operation.invoked) {
+            operation.invoked = ms(15_950.0);
+        }
+        if (ms(6000.0)..ms(16_100.0)).contains(&operation.invoked) {
+            operation.returned = Some(ms(16_102.0));
+        }
+    }
+    let finding = judge(&record, 9);
+    assert_eq!(finding.code, Code::NotRecovered, "{finding:?}");
+}
+
+#[test]
 fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
     let finding = judge(&record, 5);

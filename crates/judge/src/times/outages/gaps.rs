@@ -8,6 +8,7 @@
 //! A gap must be longer than those of the steady state, and longer than a run of random failures. A stall of the runner
 //! is not part of it, because without operations nothing shows whether the service works.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::errors;
@@ -100,7 +101,7 @@ pub fn find(load: &Load, window: Duration, shortest: Duration) -> Vec<Gap> {
         && !is_random_failure_run(load, last.returned, load.ended_at)
     {
         let (from, to) = (last.returned, load.ended_at);
-        let last_failure = last_sign_of_outage(load, from, to, Some(to - window / 2));
+        let last_failure = last_sign_of_outage(load, from..to, to, Some(window / 2));
         let resolution = last.waited() + normal;
         found.push(Gap { from, to, answered: to, resolution, last_failure });
     }
@@ -131,8 +132,8 @@ fn gap(
     let max_wait = usual.saturating_mul(2);
     let inside = load.between(last.returned, to);
     let is_pause = waited || has_several_overdue(inside, to, max_wait);
-    let overdue_before = if is_pause { Some(answer.returned - max_wait) } else { None };
-    let last_failure = last_sign_of_outage(load, from, to, overdue_before);
+    let pause_limit = if is_pause { Some(max_wait) } else { None };
+    let last_failure = last_sign_of_outage(load, from..to, answer.returned, pause_limit);
 
     // Service may have ended before the last answer returned, or only when the next operation failed.
     let first_invoked = inside.iter().find(|p| !p.is_dropped()).map_or(to, Point::at);
@@ -202,18 +203,23 @@ fn runner_stall(load: &Load, from: Time, to: Time) -> Duration {
     first.at().min(to).since(due)
 }
 
-/// Returns the last operation which shows that service was not back just before `to`: it did not succeed, or, if all
-/// operations had to wait, it was sent before `overdue_before`.
+/// Returns the last operation in `sent` which shows that service was not back: it did not succeed, or, if all
+/// operations had to wait, it had waited longer than `max_wait` when the first one was `answered`.
 fn last_sign_of_outage(
     load: &Load,
-    from: Time,
-    to: Time,
-    overdue_before: Option<Time>,
+    sent: Range<Time>,
+    answered: Time,
+    max_wait: Option<Duration>,
 ) -> Option<Time> {
-    let before = load.between(from, to).iter().rev();
-    let waited = |p: &Point| overdue_before.is_some_and(|before| p.at() < before);
-    let mut failures = before.filter(|p| !p.is_dropped() && (!p.is_ok() || waited(p)));
-    failures.find(|p| !load.has_met_stall(p)).map(Point::at)
+    let is_sign = |point: &&Point| {
+        let overdue = max_wait.filter(|max_wait| point.at() + *max_wait < answered);
+        if load.has_met_stall(point) {
+            overdue.is_some_and(|max_wait| load.has_waited(point, max_wait.max(NOTICEABLE)))
+        } else {
+            !point.is_dropped() && (!point.is_ok() || overdue.is_some())
+        }
+    };
+    load.between(sent.start, sent.end).iter().rfind(is_sign).map(Point::at)
 }
 
 /// A gap of this length can be normal at any rate. Timers are that late on a shared machine.

@@ -97,7 +97,8 @@ impl<'a> Outages<'a> {
         let is_sign = |point: &&Point| {
             let has_failed = !point.is_ok() && point.returned() <= bound;
             let has_hung = point.at() + self.rule.window / 2 < point.returned().min(bound);
-            (has_failed || has_hung) && !self.load.has_met_stall(point)
+            has_failed && !self.load.has_met_stall(point)
+                || has_hung && self.load.has_waited(point, self.rule.window / 2)
         };
         let last = self.load.between(outage.start.at, bound).iter().rfind(is_sign);
         last.map_or(Time::ZERO, Point::at).min(outage.end.earliest)
