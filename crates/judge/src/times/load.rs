@@ -278,8 +278,8 @@ impl<'a> Load<'a> {
         self.has_stall(from, returned.unwrap_or(point.at() + timeout))
     }
 
-    /// Whether an operation had no answer after this time, in which the runner did not stall. A later stall does not
-    /// explain that wait.
+    /// Whether an operation waited for `length` without an answer, and without a stall of the runner. A later stall
+    /// does not explain that wait.
     pub fn has_waited(&self, point: &Point, length: Duration) -> bool {
         let end = point.at() + length;
         !point.is_dropped() && point.returned() > end && !self.has_stall(point.at(), end)

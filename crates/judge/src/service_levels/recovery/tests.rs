@@ -50,11 +50,17 @@ fn service_is_back_when_its_rare_request_is() {
     assert_eq!(codes, [Code::RecoveryTooSlow, Code::TooUncertain, Code::Ok]);
 }
 
-#[test]
-fn backlog_after_a_pause_counts_only_once_as_its_uncertainty() {
-    // The first answer comes 11 s after the injection, and the backlog then delays each operation by 1 s.
+/// A load without errors, whose clients wait longer than its fault lasts.
+fn with_long_timeout() -> Record {
     let mut record = mix(2, 0.0..0.0);
     record.header.workload.timeout = Span::secs(20);
+    record
+}
+
+#[test]
+fn pause_before_slow_answers_is_uncertain_by_twice_their_latency() {
+    // The first answer comes 11 s after the injection, and each operation then takes 1 s.
+    let mut record = with_long_timeout();
     for operation in &mut record.operations {
         if (ms(6000.0)..ms(19_000.0)).contains(&operation.invoked) {
             let late = operation.invoked + Span::secs(1).0;
@@ -68,8 +74,7 @@ fn backlog_after_a_pause_counts_only_once_as_its_uncertainty() {
 #[test]
 fn backlog_that_drains_does_not_shorten_its_pause() {
     // The first answer comes 11 s after the injection, and the backlog is gone 3 s later.
-    let mut record = mix(2, 0.0..0.0);
-    record.header.workload.timeout = Span::secs(20);
+    let mut record = with_long_timeout();
     for operation in &mut record.operations {
         let sent = operation.invoked.as_secs_f64() * 1e3;
         if (6000.0..20_000.0).contains(&sent) {
@@ -84,8 +89,7 @@ fn backlog_that_drains_does_not_shorten_its_pause() {
 #[test]
 fn stall_at_the_end_of_a_pause_does_not_explain_it() {
     // The runner stalls from 15.8 s to 15.95 s, and all operations since the injection are answered at 16.1 s.
-    let mut record = mix(2, 0.0..0.0);
-    record.header.workload.timeout = Span::secs(20);
+    let mut record = with_long_timeout();
     for operation in &mut record.operations {
         if (ms(15_800.0)..ms(15_950.0)).contains(&operation.invoked) {
             operation.invoked = ms(15_950.0);

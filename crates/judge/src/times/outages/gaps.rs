@@ -239,7 +239,7 @@ pub fn normal_gap(load: &Load) -> Duration {
     longest.min(STEADY_GAP.max(interval * 5)).max(interval * 2)
 }
 
-/// Returns how long an operation takes once the service is back, after a time without any answer.
+/// Returns the system's latency after the gap between `from` and `answered`, without the delay of a backlog.
 fn latency_after_gap(load: &Load, from: Time, answered: Time, window: Duration) -> Duration {
     let usual = usual_latency(load, answered, window);
     if usual <= NOTICEABLE {
