@@ -106,7 +106,7 @@ pub struct Load<'a> {
     /// The indexes of the successful points, sorted by `returned`. Many checks do not need this expensive sort.
     answers: OnceCell<Vec<u32>>,
     /// The times in which operations were due, but the runner invoked none.
-    stalls: Intervals,
+    pub stalls: Intervals,
     /// The IDs of the operations of new users.
     new_users: Rc<HashSet<u64>>,
     /// See [`stalls::blind`].
@@ -193,6 +193,7 @@ impl<'a> Load<'a> {
                 |point: &Point| time.contains(&point.due()) && time.contains(&point.returned());
             let around = self.between(time.start - SHORT_STALL, time.end + SHORT_STALL);
             around.iter().any(Point::is_ok)
+                && !self.hang_begins_in(time)
                 && around
                     .iter()
                     .all(|point| point.is_ok() || is_inside(point) && is_unanswered(self, point))
@@ -276,6 +277,19 @@ impl<'a> Load<'a> {
         let from = if point.is_dropped() { point.at() - timeout } else { point.at() };
         let returned = Some(point.returned()).filter(|at| *at < NEVER);
         self.has_stall(from, returned.unwrap_or(point.at() + timeout))
+    }
+
+    /// For how long the runner stalled while an operation was in flight.
+    pub fn stalled_time(&self, point: &Point) -> Duration {
+        self.stalls.within(point.at(), point.returned()).total()
+    }
+
+    /// Whether a hang began in this time: it ends with operations that wait for long, although no earlier one does.
+    fn hang_begins_in(&self, time: &Range<Time>) -> bool {
+        let hangs = |point: &Point| point.returned() > time.end + SHORT_STALL;
+        let before = self.between(time.start - SHORT_STALL, time.start);
+        let within = self.between(time.start, time.end);
+        !before.iter().any(hangs) && 2 * within.iter().filter(|p| hangs(p)).count() > within.len()
     }
 
     /// Whether an operation waited for `length` without an answer, and without a stall of the runner. A later stall

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::times::intervals::{Intervals, length};
 use crate::times::load::{Load, Point, is_unanswered};
-use crate::times::stalls::{CATCH_UP, LATE_START, SHORT_STALL, Saturation};
+use crate::times::stalls::{CATCH_UP, LATE_START, MISSED_START, SHORT_STALL, Saturation};
 use firedrill_record::history::{Call, FaultSpan, Operation, Outcome, Record, Reply, Stage, Time};
 
 /// The longest time for which an injection waits after a stall. The heals of the active faults wait, too. Without a
@@ -56,6 +56,29 @@ fn with_burst(load: &Load, stall: Range<Time>) -> Range<Time> {
     stall.start..end
 }
 
+/// Whether no operation was answered from before a stall until after it, so that the stall has changed nothing.
+fn is_within_hang(load: &Load, stall: &Range<Time>) -> bool {
+    let from = stall.start - MISSED_START;
+    let was_waiting = !load.between(from, stall.start).is_empty();
+    was_waiting && load.next_answer(from).is_some_and(|at| at > stall.end + MISSED_START)
+}
+
+/// Returns a record in which each answer that the runner read at the end of a stall came at its start. `None`:
+/// the set of stalls is empty.
+pub fn without_late_answers(record: &Record, stalls: &Intervals) -> Option<Record> {
+    stalls.iter().next()?;
+    let mut best = record.clone();
+    for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
+        if let Some(returned) = operation.returned.filter(|_| operation.outcome.is_ok())
+            && let Some(stall) = stalls.touching(returned - LATE_START, returned).first()
+            && operation.invoked < stall.start
+        {
+            operation.returned = Some(stall.start);
+        }
+    }
+    Some(best)
+}
+
 /// Returns the best record without these stalls: each operation that a burst or a late heal may have harmed succeeds at
 /// once. `None`: the set of stalls is empty.
 pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
@@ -63,8 +86,12 @@ pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
     let load = Load::from_record(record)?;
     let heals = record.faults.iter().filter_map(|fault| late_heal(fault, stalls));
     let heals = heals.map(|late| late.start..late.end + length(&late) * CATCH_UP);
-    let excused: Intervals =
-        stalls.iter().map(|stall| with_burst(&load, stall)).chain(heals).collect();
+    let excused: Intervals = stalls
+        .iter()
+        .filter(|stall| !is_within_hang(&load, stall))
+        .map(|stall| with_burst(&load, stall))
+        .chain(heals)
+        .collect();
     let mut best = record.clone();
     let operations = best.operations.iter_mut().filter(|o| o.stage == Stage::Load);
     for operation in operations.filter(|o| excused.contains(o.intended)) {
@@ -80,10 +107,10 @@ pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
 /// Returns the worst record: the operations that were far too late do not succeed, unless their stall was quiet, and
 /// the time after a heal counts from when it was due. `None`: the set of stalls is empty.
 pub fn worst_case(load: &Load, stalls: &Intervals) -> Option<Record> {
-    stalls.iter().next()?;
     let Load { record, quiet, .. } = load;
     let runner = Saturation::from_record(record);
-    let mut worst = Record::clone(record);
+    // An answer that was read late would hide an outage that began in the stall.
+    let mut worst = without_late_answers(record, stalls)?;
     let missed =
         worst.operations.extract_if(.., |o| runner.has_missed(o) && !quiet.contains(o.intended));
     worst.dropped.extend(missed.map(|o| o.intended));

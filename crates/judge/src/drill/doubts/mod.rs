@@ -9,6 +9,7 @@
 mod tests;
 mod text;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use crate::claims::claim::{Doubt, Evaluation};
@@ -27,8 +28,8 @@ use crate::times::stalls::{self, MISSED_START, SHORT_STALL};
 use crate::times::tracing_cost;
 use crate::times::window::Window;
 use crate::{Code, Finding, Measurement};
-use firedrill_record::history::Record;
 use firedrill_record::history::cluster::ClusterFact;
+use firedrill_record::history::{Record, Time};
 
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
@@ -206,12 +207,18 @@ impl Doubts<'_> {
             return None;
         }
 
-        let long_stalls = self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall);
-        let stalls: Intervals = long_stalls.into_iter().collect();
+        let is_too_long = |stall: &Range<Time>| length(stall) > run.tolerated_stall;
+        let stalls: Intervals = self.stalls.iter().filter(is_too_long).collect();
+        // An answer is also read late in a stall that is too short to hide anything.
+        let load = self.drill.analysis.load.iter();
+        let delays: Intervals =
+            load.flat_map(|load| load.stalls.iter()).filter(is_too_long).collect();
         let errors = run.calls.proxy_errors();
         let clients = ClientDelays::from_record(run);
         let reason = if is_explained_by(&|record| saturation::without_stalls(record, &stalls)) {
             text::changed_drill(record, &stalls)
+        } else if is_explained_by(&|record| saturation::without_late_answers(record, &delays)) {
+            text::read_late(record.clock(), &delays)
         } else if is_explained_by(&|record| proxy_errors::best_case(&errors, record)) {
             text::proxy_failed(self.drill.run.clock(), &errors)
         } else if is_explained_by(&|record| saturation::best_case(&Load::from_record(record)?)) {

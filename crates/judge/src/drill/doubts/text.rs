@@ -105,6 +105,13 @@ pub fn changed_drill(record: &Record, stalls: &Intervals) -> String {
     )
 }
 
+pub fn read_late(clock: LoadClock, stalls: &Intervals) -> String {
+    format!(
+        "; but firedrill or a generator stood still {}, and so read some answers late: {REPEAT}",
+        times(clock, stalls)
+    )
+}
+
 pub fn proxy_failed(clock: LoadClock, errors: &[(Time, ProxyError)]) -> String {
     let worst = errors.iter().min_by_key(|(_, error)| *error == ProxyError::LateRefusal);
     let Some((at, error)) = worst else { return String::new() };

@@ -102,6 +102,47 @@ fn stall_at_the_end_of_a_pause_does_not_explain_it() {
     assert_eq!(finding.code, Code::NotRecovered, "{finding:?}");
 }
 
+/// Lets the runner stand still in this time, in ms: it sends and reads everything of that time at its end.
+fn with_stall(mut record: Record, stall: Range<f64>) -> Record {
+    let stall = ms(stall.start)..ms(stall.end);
+    let delayed = |at| if stall.contains(&at) { stall.end } else { at };
+    for operation in &mut record.operations {
+        operation.invoked = delayed(operation.invoked);
+        operation.returned = operation.returned.map(|at| delayed(at).max(operation.invoked));
+    }
+    record
+}
+
+/// A hang from 8 s until `end`, whose backlog then takes `drain`. Both are in ms.
+fn hang(end: f64, drain: f64) -> Record {
+    let mut record = with_long_timeout();
+    for operation in &mut record.operations {
+        let sent = operation.invoked.as_secs_f64() * 1e3;
+        if (8000.0..end + drain).contains(&sent) {
+            let share = (sent - 8000.0) / (end + drain - 8000.0);
+            operation.returned = Some(ms(end + 2.0 + share * drain));
+        }
+    }
+    record
+}
+
+#[test]
+fn stall_neither_hides_a_hang_nor_fails_a_shorter_one() {
+    let code = |record: Record, stall| {
+        let check = RunCheck::from(Spec::Recovery(Recovery::within(Span::secs(3))));
+        let judgement =
+            crate::judge(&with_stall(record, stall), &[check], crate::Budget::default());
+        let case = judgement.cases.iter().find(|case| case.name == "recovery").unwrap();
+        case.finding.code
+    };
+    // At the end of a hang with a backlog, and in the middle of a hang.
+    assert_eq!(code(hang(12_000.0, 5000.0), 11_970.0..12_120.0), Code::RecoveryTooSlow);
+    assert_eq!(code(hang(13_000.0, 0.0), 9000.0..9500.0), Code::RecoveryTooSlow);
+    // At the start of a hang of 3.7 s, and at the end of one of 2.92 s.
+    assert_eq!(code(hang(11_700.0, 0.0), 7901.0..8800.0), Code::RunnerBusy);
+    assert_eq!(code(hang(10_920.0, 0.0), 10_900.0..11_060.0), Code::RunnerBusy);
+}
+
 #[test]
 fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);

@@ -41,7 +41,7 @@ pub fn longest_slowness(
     slow_latency: Duration,
 ) -> Option<Outage> {
     let mut slow = slow_operations(points, slow_latency);
-    slow.retain(|point| !load.has_met_stall(point));
+    slow.retain(|point| point.duration() > slow_latency + load.stalled_time(point));
     let of_series = |series: &[Point]| {
         // A hang must not hide the slowness next to it.
         let mut rest = series.to_vec();
