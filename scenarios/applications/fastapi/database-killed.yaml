@@ -22,8 +22,10 @@ target:
       api: {command: [python3, scenarios/applications/fastapi/app.py, "{listen.client}", "{nodes.redis.redis}"]}
       redis:
         ports: [redis]
-        command: [sh, -c, 'exec redis-server --dir "$0" --bind "$1" --port "$2" --appendonly "$APPENDONLY"',
-                  "{data}", "{listen.redis.host}", "{listen.redis.port}"]
+        # With its default `everysec`, Redis may answer before it writes to its log, while a sync is in progress.
+        command: [sh, -c,
+          'exec redis-server --dir "$0" --bind "$1" --port "$2" --appendonly "$APPENDONLY" --appendfsync always',
+          "{data}", "{listen.redis.host}", "{listen.redis.port}"]
 
 workload:
   rate: 20/s
