@@ -35,5 +35,6 @@ mod store;
 mod suite;
 mod surges;
 mod teardown;
+mod test_runners;
 mod traffic;
 mod usual_clients;

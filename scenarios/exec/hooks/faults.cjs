@@ -47,4 +47,4 @@ async function stop() {
   await request("stop", "");
 }
 
-module.exports = { start, stop };
+module.exports = { isAvailable: Boolean(token), start, stop };

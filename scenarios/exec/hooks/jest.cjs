@@ -2,9 +2,12 @@
 const { createRequire } = require("node:module");
 const faults = require("./faults.cjs");
 
-/** @typedef { {name: string, parent?: Block} } Block A test or a `describe`. Only the root has no parent. */
+/**
+ * A test or a `describe`. Only the root has no parent.
+ * @typedef { {name: string, parent?: Block, children?: Block[], concurrent?: boolean} } Block
+ */
 /** @typedef { {name: string, test: Block} } TestEvent */
-/** @typedef { {handleTestEvent?: (event: TestEvent, state: unknown) => unknown} } Environment */
+/** @typedef { {handleTestEvent?: (event: TestEvent, state: {rootDescribeBlock: Block}) => unknown} } Environment */
 
 /**
  * @param {Block} block
@@ -15,6 +18,15 @@ function titles(block) {
 }
 
 /**
+ * Makes the tests of `test.concurrent` run in turn, so that the faults of one spare the hooks of the others.
+ * @param {Block} block
+ */
+function runInTurn(block) {
+  block.concurrent = false;
+  block.children?.forEach(runInTurn);
+}
+
+/**
  * No time-out of a test or a hook includes the handler of an event, so a heal may take as long as it needs.
  * @param {Environment} environment
  */
@@ -22,6 +34,7 @@ function handleEvents(environment) {
   const ownHandler = environment.handleTestEvent?.bind(environment);
   environment.handleTestEvent = async (event, state) => {
     await ownHandler?.(event, state);
+    if (event.name === "run_start" && faults.isAvailable) runInTurn(state.rootDescribeBlock);
     if (event.name === "test_fn_start") await faults.start(titles(event.test).join(" "));
     if (["test_fn_success", "test_fn_failure", "test_done"].includes(event.name)) await faults.stop();
   };

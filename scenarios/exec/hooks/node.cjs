@@ -2,52 +2,71 @@
 //
 // A hook of this file would run before the suite's own `beforeEach`. So it wraps the method that runs all hooks.
 const { createHook } = require("node:async_hooks");
-const { afterEach, beforeEach } = require("node:test");
 const faults = require("./faults.cjs");
 
-/** @typedef { (this: Parent, kind: string, call: {ctx: {name: string}}) => Promise<void> } RunHook */
-/** @typedef { {name: string, parent: Parent | null, runHook: RunHook} } Parent The root, a suite or a test. */
+/**
+ * The root, a file, a suite, a test or a hook. Node.js does not export their common class.
+ * @typedef {object} Test
+ * @property {string} name
+ * @property {Test | null} parent
+ * @property {Record<string, unknown[]>} hooks
+ * @property {(kind: string, body: () => void, options: {parent: Test}) => unknown} createHook
+ * @property {(this: Test, ...rest: unknown[]) => Promise<void>} run
+ * @property {(this: Test, kind: string, call: {ctx: {name: string}}) => Promise<void>} runHook
+ */
 
 /**
- * Adds empty hooks, without which `runHook` is not called.
- * @returns {Parent} the root of all tests
+ * @param {Test} test
+ * @returns {boolean} whether it is a test of the user, and so has a body
  */
-function addRootHooks() {
-  /** @type {Parent[]} */
-  const created = [];
-  const observer = createHook({
-    init(_id, type, _trigger, resource) {
-      if (type === "Test") created.push(/** @type {Parent} */ (resource));
-    },
-  });
-  observer.enable();
-  beforeEach(() => {});
-  afterEach(() => {});
-  observer.disable();
-  return created[0];
+function hasBody(test) {
+  return test.parent !== null && test.constructor.name === "Test";
 }
 
 /**
- * @param {Parent} parent
+ * @param {Test} test
  * @returns {string[]} the names down to this suite or test
  */
-function titles(parent) {
-  return parent.parent ? [...titles(parent.parent), parent.name] : [];
+function titles(test) {
+  return test.parent ? [...titles(test.parent), test.name] : [];
 }
 
-function install() {
-  /** @type {Parent} */
-  const prototype = Object.getPrototypeOf(addRootHooks());
-  const runHook = prototype.runHook;
+/**
+ * Adds an empty hook if there is none, because `runHook` is not called then.
+ * @param {Test} parent
+ * @param {string} kind
+ */
+function ensureHook(parent, kind) {
+  if (parent.hooks[kind].length === 0) parent.createHook(kind, () => {}, { parent });
+}
+
+/** @param {Test} prototype */
+function install(prototype) {
+  const { run, runHook } = prototype;
+  prototype.run = function (...rest) {
+    if (this.parent && hasBody(this)) {
+      ensureHook(this.parent, "beforeEach");
+      // Unlike `afterEach`, it also runs after `t.skip()` in Node.js 20 and 22.
+      ensureHook(this, "after");
+    }
+    return run.apply(this, rest);
+  };
   prototype.runHook = async function (kind, call) {
     // The hooks of a subtest interrupt the body of its parent.
-    const isInBody = this.parent !== null && this.constructor.name !== "Suite";
-    if (kind === "afterEach" || (kind === "beforeEach" && isInBody)) await faults.stop();
+    if (kind === "afterEach" || hasBody(this)) await faults.stop();
     await runHook.call(this, kind, call);
     if (kind === "beforeEach") await faults.start([...titles(this), call.ctx.name].join(" > "));
-    if (kind === "afterEach" && isInBody) await faults.start(titles(this).join(" > "));
+    if (kind === "after" && this.parent && hasBody(this.parent)) await faults.start(titles(this.parent).join(" > "));
   };
 }
 
-// The process with `--test` only starts one process for each file.
-if (!process.execArgv.includes("--test")) install();
+// Children of `fork()` and workers also load this file. If it started `node:test` itself, they would print a report.
+const observer = createHook({
+  init(_id, type, _trigger, resource) {
+    if (type !== "Test") return;
+    observer.disable();
+    let prototype = Object.getPrototypeOf(resource);
+    while (!Object.hasOwn(prototype, "runHook")) prototype = Object.getPrototypeOf(prototype);
+    install(prototype);
+  },
+}).enable();

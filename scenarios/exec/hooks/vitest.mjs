@@ -28,12 +28,23 @@ async function runWithFaults(task, body) {
   }
 }
 
+/**
+ * Makes the tests of `test.concurrent` run in turn, so that the faults of one spare the hooks of the others.
+ * @param {vitest.RunnerTask} task
+ */
+function runInTurn(task) {
+  task.concurrent = false;
+  if (task.type === "suite") task.tasks.forEach(runInTurn);
+}
+
 // `TestRunner` is new in Vitest 4.1. Its `setTestFn` is the getter by mistake.
 const runner = vitest.TestRunner;
 if (runner) {
   /** @param {vitest.RunnerTestCase} task */
   const runTask = (task) => runWithFaults(task, runner.getTestFn(task));
   Object.assign(runner.prototype, { runTask });
+  const { file } = runner.getCurrentSuite();
+  if (faults.isAvailable) vitest.beforeAll(() => runInTurn(file));
 } else {
   const olderModule = "vitest/suite";
   const { getFn, setFn } = await import(/* @vite-ignore */ olderModule);
