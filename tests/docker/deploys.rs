@@ -114,6 +114,36 @@ secrets: {token: {environment: FROM_FILE}}
 }
 
 #[test]
+fn pre_start_hook_runs_once_for_each_version() {
+    let Some(home) = redis("{at: 2s, for: 3s, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")
+    else {
+        return;
+    };
+    let compose = r#"services:
+  db:
+    image: firedrill/redis
+    scale: 2
+    entrypoint: [sh, -c, 'echo migrations $$(cat /shared/log) end; exec redis-server --protected-mode no']
+    environment: {RELEASE: '1'}
+    pre_start: [{command: [sh, -c, 'echo $$RELEASE >>log; echo checked; [ $$RELEASE != 3 ]'], image: firedrill/web, user: root, working_dir: /shared}]
+    volumes: [shared:/shared, /var/lib/redis]
+volumes: {shared: {}}
+"#;
+    home.write("compose.yaml", compose);
+    let run = |release| {
+        let setting = format!("faults.0.inject.deploy.env.RELEASE={release}");
+        home.run_command(command(&home, "s.yaml", &[&setting]))
+    };
+    run(2).expect(0, &[]);
+    for node in ["db-1", "db-2"] {
+        let log = read(&home, &format!("nodes/{node}.log"));
+        let starts = ["1", "1 2", "1 2 1"].map(|list| format!("migrations {list} end"));
+        assert!(starts.iter().all(|start| log.contains(start)), "{log}");
+    }
+    run(3).expect(1, &["its pre-start hook failed", "checked"]);
+}
+
+#[test]
 fn nothing_remains_after_sigkill_during_a_rollout() {
     let Some(home) =
         redis("{at: 2s, for: 10m, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")

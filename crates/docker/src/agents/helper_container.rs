@@ -1,16 +1,19 @@
 //! Runs a firedrill subcommand in a helper container from the agent's image, then removes the container.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use bollard::Docker as Api;
 use bollard::errors::Error as ApiError;
-use bollard::models::{ContainerCreateBody, HostConfig};
-use bollard::query_parameters::{LogsOptionsBuilder, StartContainerOptions, WaitContainerOptions};
+use bollard::models::{ContainerCreateBody, ContainerInspectResponse, HostConfig};
+use bollard::query_parameters::{
+    LogsOptionsBuilder, RemoveContainerOptionsBuilder, RemoveVolumeOptions, StartContainerOptions,
+    WaitContainerOptions,
+};
 use futures::{StreamExt, TryStreamExt};
 
 use crate::agents::agent_image::create_container;
-use crate::api::engine::force_remove_options;
+use crate::api::engine::{inspect, is_anonymous};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 
@@ -53,9 +56,14 @@ pub(crate) async fn run(
     let name = format!("firedrill-{run}-{name}-{:04x}", rand::random::<u16>());
 
     let id = create_container(api, run, &name, body).await?;
+    run_created(api, &id, limit).await
+}
+
+/// Like [`run`], for a container that exists.
+pub(crate) async fn run_created(api: &Api, id: &str, limit: Duration) -> Result<String, Error> {
     let result = async {
-        api.start_container(&id, None::<StartContainerOptions>).await?;
-        let mut exits = std::pin::pin!(api.wait_container(&id, None::<WaitContainerOptions>));
+        api.start_container(id, None::<StartContainerOptions>).await?;
+        let mut exits = std::pin::pin!(api.wait_container(id, None::<WaitContainerOptions>));
         let Ok(exit) = tokio::time::timeout(limit, exits.next()).await else {
             return Err(Error::HelperExited { code: -1, output: String::new() });
         };
@@ -65,7 +73,7 @@ pub(crate) async fn run(
             Some(Err(e)) => return Err(e.into()),
         };
         let log = LogsOptionsBuilder::default().stdout(true).stderr(true).build();
-        let log: Vec<_> = api.logs(&id, Some(log)).try_collect().await?;
+        let log: Vec<_> = api.logs(id, Some(log)).try_collect().await?;
         let logged: String = log.iter().map(ToString::to_string).collect();
         let output = logged.trim().to_string();
         match code {
@@ -74,6 +82,31 @@ pub(crate) async fn run(
         }
     };
     let result = result.await;
-    let _ = api.remove_container(&id, Some(force_remove_options())).await;
+    let _ = remove(api, id).await;
     result
+}
+
+/// Removes a container with its own anonymous volumes. The engine would also remove those that it has from another
+/// container, if that one has them from a third, as a replaced node does.
+async fn remove(api: &Api, id: &str) -> Result<(), Error> {
+    let Some(container) = inspect(api, id).await? else { return Ok(()) };
+    let mut volumes = anonymous_volumes(&container);
+    let owners = container.host_config.and_then(|host| host.volumes_from).unwrap_or_default();
+    for owner in owners {
+        match inspect(api, owner.split(':').next().unwrap_or_default()).await? {
+            Some(owner) => volumes = &volumes - &anonymous_volumes(&owner),
+            None => volumes.clear(), // its successor may have them
+        }
+    }
+    let options = RemoveContainerOptionsBuilder::default().force(true).build();
+    api.remove_container(id, Some(options)).await?;
+    for volume in volumes {
+        api.remove_volume(&volume, None::<RemoveVolumeOptions>).await?;
+    }
+    Ok(())
+}
+
+fn anonymous_volumes(container: &ContainerInspectResponse) -> BTreeSet<String> {
+    let names = container.mounts.iter().flatten().filter_map(|mount| mount.name.clone());
+    names.filter(|name| is_anonymous(name)).collect()
 }

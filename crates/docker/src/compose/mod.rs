@@ -133,6 +133,9 @@ struct RawService {
     networks: Value,
     network_mode: Option<String>,
     container_name: Option<String>,
+    /// The program that provides the service in place of a container.
+    #[serde(default)]
+    provider: Value,
 }
 
 impl RawService {
@@ -188,7 +191,7 @@ impl Compose {
         Compose { pinned: pinned.clone(), ..self.clone() }
     }
 
-    /// The services of the file, sorted by name.
+    /// The services of the file that run in containers, sorted by name.
     pub fn services(&self) -> Result<Vec<Service>, Error> {
         let config = Config::deserialize(self.model()?).map_err(|e| self.invalid_output(e))?;
         let service = |(name, raw): (&String, &RawService)| Service {
@@ -203,7 +206,7 @@ impl Compose {
                 .as_object()
                 .is_some_and(|all| all.values().any(|network| !network["ipv4_address"].is_null())),
         };
-        Ok(config.services.iter().map(service).collect())
+        Ok(config.services.iter().filter(|(_, raw)| raw.provider.is_null()).map(service).collect())
     }
 
     /// Whether a container of this service can be replaced by one at another address.

@@ -1,6 +1,7 @@
 //! What Compose does to a container in addition to its settings: it copies in the configs and secrets that have no
 //! file, and runs the hooks `post_start`. It runs no `pre_stop` when it replaces a container.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -40,6 +41,12 @@ pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
 /// A value of the model, which has each `$` twice.
 pub(crate) fn text(value: &Value) -> Option<String> {
     (!value.is_null()).then(|| as_text(value).replace("$$", "$"))
+}
+
+/// The `environment` of a service or a hook.
+pub(crate) fn variables(owner: &Value) -> BTreeMap<String, String> {
+    let all = owner["environment"].as_object().into_iter().flatten();
+    all.filter_map(|(name, value)| Some((name.clone(), text(value)?))).collect()
 }
 
 impl InlineFile {
@@ -110,8 +117,7 @@ fn pack(path: &Path, usage: &Value, content: &[u8]) -> io::Result<Vec<u8>> {
 /// The commands that follow the start of a service's new container.
 pub(crate) fn post_start(service: &Value) -> Vec<CreateExecOptions<String>> {
     let command = |hook: &Value| {
-        let variables = hook["environment"].as_object().into_iter().flatten();
-        let env = variables.filter_map(|(name, value)| Some(format!("{name}={}", text(value)?)));
+        let env = variables(hook).into_iter().map(|(name, value)| format!("{name}={value}"));
         CreateExecOptions {
             cmd: Some(items(&hook["command"]).filter_map(text).collect()),
             env: Some(env.collect()),

@@ -116,6 +116,7 @@ impl Docker {
             ports,
             bypasses,
             added: Default::default(),
+            prepared_versions: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,

@@ -33,6 +33,12 @@ pub enum ProjectError {
     )]
     WritesExternalVolumes { service: String, container: String },
     #[error(
+        "service `{service}` has a `provider`, whose resources the drill cannot keep apart from \
+         yours; give it `provider: !reset null` and an `image` in a second file of `compose`, or \
+         use `project:` to drill running containers"
+    )]
+    HasProvider { service: String },
+    #[error(
         "service {service} mounts {path}, which cannot be copied or shared while the running \
          container {container} writes to it; stop that container, mount it with `:ro`, or drill \
          the running containers (`{}`)",

@@ -4,5 +4,6 @@
 
 pub(crate) mod crash;
 pub(crate) mod disks;
+mod pre_start;
 pub(crate) mod resources;
 pub(crate) mod versions;

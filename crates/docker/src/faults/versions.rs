@@ -38,7 +38,7 @@ use firedrill_record::history::image::Image;
 use firedrill_record::inventory::NodeId;
 
 /// The number of lines from the end of a log that a failure shows.
-const LOG_LINES: &str = "8";
+const LOG_LINES: usize = 8;
 const LOG_LINES_OF_CHECK: usize = 3;
 
 async fn inspect(context: &Context, container: &str) -> Result<Value, Error> {
@@ -115,6 +115,15 @@ impl RunningTarget {
         replacement.recreated = old.clone();
         replacement.failed_hook = None;
         state.left = None;
+        if let Some(original) = state.replacement.original.clone()
+            && let Err(error) = self.run_pre_start(member, &original, version).await
+        {
+            // The node has failed, so no retry starts its container.
+            state.life = Life::Running;
+            let error = self.quote_hook(error, &original);
+            state.replacement.failed_hook = Some(format!("pre-start hook failed: {error}"));
+            return Err(member.error(error));
+        }
         let holders = self.hold_addresses(member, old).await.map_err(|e| member.error(e))?;
         let started = member.set_life(context, state, Life::Running).await;
         drop(holders);
@@ -133,11 +142,30 @@ impl RunningTarget {
             let result = execute(&context.api, &new, hook, command).await;
             // If the new program has ended, its own log has the cause.
             if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {
-                state.replacement.failed_hook = result.as_ref().err().map(ToString::to_string);
+                state.replacement.failed_hook =
+                    result.as_ref().err().map(|error| format!("post-start hook failed: {error}"));
                 return result.map(drop).map_err(|e| member.error(e));
             }
         }
         Ok(())
+    }
+
+    /// Leaves of a hook's output what a report may quote.
+    fn quote_hook(&self, error: Error, original: &Original) -> Error {
+        let Error::HelperExited { code, output } = error else { return error };
+        let lines: Vec<_> = output.lines().collect();
+        let end = &lines[lines.len().saturating_sub(LOG_LINES)..];
+        let log = end.iter().map(|line| format!("\n  {line}")).collect();
+        Error::HelperExited { code, output: self.quote_log(log, &original.container) }
+    }
+
+    /// Leaves of a container's log what a report may quote.
+    fn quote_log(&self, log: String, container: &Value) -> String {
+        if self.context.options.quotes_logs {
+            without_secrets(log, environment_variables(container))
+        } else {
+            NOT_QUOTED.into()
+        }
     }
 
     /// Returns the ID of the new container.
@@ -313,7 +341,7 @@ impl RunningTarget {
         let context = &self.context;
         let mut state = member.state.lock().await;
         if let Some(error) = &state.replacement.failed_hook {
-            return Some(format!("its post-start hook failed: {error}"));
+            return Some(format!("its {error}"));
         }
         member.refresh(context, &mut state).await.ok()?;
         let is_unhealthy = state.observed.running
@@ -329,7 +357,8 @@ impl RunningTarget {
             return None;
         }
 
-        let options = LogsOptionsBuilder::default().stdout(true).stderr(true).tail(LOG_LINES);
+        let options =
+            LogsOptionsBuilder::default().stdout(true).stderr(true).tail(&LOG_LINES.to_string());
         let stream = context.api.logs(&member.container(), Some(options.build()));
         let output: Vec<_> = stream.try_collect().await.unwrap_or_default();
         let container = inspect(context, &member.container()).await.ok()?;
@@ -339,11 +368,7 @@ impl RunningTarget {
             .chain(engine_remarks(&container, is_unhealthy))
             .map(|line| format!("\n  {}", line.trim_end()))
             .collect();
-        let log = if context.options.quotes_logs {
-            without_secrets(log, environment_variables(&container))
-        } else {
-            NOT_QUOTED.into()
-        };
+        let log = self.quote_log(log, &container);
         if is_unhealthy {
             return Some(NodeError::Unhealthy { log }.to_string());
         }

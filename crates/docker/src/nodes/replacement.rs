@@ -17,7 +17,7 @@ pub(crate) struct Replacement {
     pub is_incomplete: bool,
     /// Whether its container is new, and has never been ready.
     pub is_on_trial: bool,
-    /// How a hook of its new container has failed.
+    /// Which hook of its new container has failed, and how.
     pub failed_hook: Option<String>,
     /// The state of the container that a `restart` has stopped in order to recreate it.
     pub recreated: Option<ContainerState>,

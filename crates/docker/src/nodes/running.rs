@@ -28,7 +28,7 @@ use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_core::address_book::{AddressBook, Location};
-use firedrill_core::condition::{Condition, Life};
+use firedrill_core::condition::{Condition, Life, Version};
 use firedrill_platform::{self as target, TargetError};
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 
@@ -47,6 +47,8 @@ pub(crate) struct RunningTarget {
     pub(crate) ports: BTreeMap<NodeId, Ports>,
     pub(crate) bypasses: Bypasses,
     pub(crate) added: parking_lot::Mutex<crate::nodes::added::Added>,
+    /// For each service, the last version for which its hooks `pre_start` have succeeded.
+    pub(crate) prepared_versions: tokio::sync::Mutex<BTreeMap<String, Version>>,
     /// The address book from which clients read the nodes' current addresses.
     pub(crate) book: AddressBook,
     /// Whether all agents have started. If not, the engine may still be creating some.

@@ -68,6 +68,10 @@ pub(crate) fn isolate(
     let mut services = take_mapping(root, "services");
     let mut volumes = take_mapping(root, "volumes");
     let mut networks = take_mapping(root, "networks");
+    // The provider's options may name the user's own database, which its `down` would then delete.
+    if let Some((name, _)) = services.iter().find(|(_, service)| !service["provider"].is_null()) {
+        return Err(ProjectError::HasProvider { service: name.clone() });
+    }
     let folders = HostFolders::find(&services, sharing, used_resources, local)?;
     let uses_engine = proxies::engine_user(&services).is_some();
     proxies::keep_apart(&mut services, &networks, used_resources, identity)?;

@@ -23,6 +23,13 @@ fn writer(path: &Path) -> UsedResources {
 }
 
 #[test]
+fn service_of_a_provider_is_refused() {
+    let model = json!({"services": {"api": {"image": "x"}, "db": {"provider": {"type": "cloud"}}}});
+    let error = isolated(model, &UsedResources::default()).unwrap_err();
+    assert!(matches!(error, ProjectError::HasProvider { service } if service == "db"));
+}
+
+#[test]
 fn volumes_and_networks_become_project_owned() {
     let model = json!({
         "name": "im",
