@@ -6,9 +6,50 @@ use super::run::{CaseReport, RunReport, Status};
 use super::suite::{COLUMNS, Summary};
 use super::{plain, text};
 
+/// GitHub drops the whole summary of a step if it has more bytes than this.
+pub const GITHUB_LIMIT: usize = 1024 * 1024;
+const OMISSION: &str = "\nThis summary is incomplete, because of its size. See the reports.\n";
+
 /// Renders the summary of all runs, then the failed and inconclusive cases of each.
 pub fn render(runs: &[RunReport]) -> String {
+    render_within(runs, GITHUB_LIMIT)
+}
+
+/// Like [`render`], in at most `limit` bytes. Omits whole paragraphs from the end, and says so.
+pub fn render_within(runs: &[RunReport], limit: usize) -> String {
+    let Some(room) = limit.checked_sub(OMISSION.len()) else { return String::new() };
+    let mut out = String::new();
+    for paragraph in paragraphs(runs) {
+        if out.len() + paragraph.len() > room {
+            return out + OMISSION;
+        }
+        out += &paragraph;
+    }
+    out
+}
+
+fn paragraphs(runs: &[RunReport]) -> Vec<String> {
     let summary = Summary::of(runs);
+    let mut out = vec![table(&summary, runs), format!("\n{}\n", escape_cell(&summary.totals))];
+    if let Some(time) = &summary.time {
+        out.push(format!("\n{time}\n"));
+    }
+    if let Some(undrilled) = &summary.undrilled {
+        out.push(format!("\n{}\n", escape_cell(undrilled)));
+    }
+    if !summary.causes.is_empty() {
+        out.push("\n".into());
+    }
+    for cause in summary.causes.iter().rev() {
+        out.push(format!("- **{}** {}\n", cause.label, escape_cell(&cause.describe())));
+    }
+    for (row, run) in summary.rows.iter().zip(runs) {
+        out.extend(details(run, &row.name));
+    }
+    out
+}
+
+fn table(summary: &Summary, runs: &[RunReport]) -> String {
     let mut out = format!("### firedrill\n\n| {} | seed |\n", COLUMNS.join(" | "));
     out += &format!("|{}\n", "---|".repeat(COLUMNS.len() + 1));
     for (row, run) in summary.rows.iter().zip(runs) {
@@ -17,22 +58,6 @@ pub fn render(runs: &[RunReport]) -> String {
         cells.extend(row.figures.iter().map(|figure| escape_cell(figure)));
         cells.push(run.seed.map(|seed| seed.to_string()).unwrap_or_default());
         out += &format!("| {} |\n", cells.join(" | "));
-    }
-    out += &format!("\n{}\n", escape_cell(&summary.totals));
-    if let Some(time) = &summary.time {
-        out += &format!("\n{time}\n");
-    }
-    if let Some(undrilled) = &summary.undrilled {
-        out += &format!("\n{}\n", escape_cell(undrilled));
-    }
-    if !summary.causes.is_empty() {
-        out.push('\n');
-    }
-    for cause in summary.causes.iter().rev() {
-        out += &format!("- **{}** {}\n", cause.label, escape_cell(&cause.describe()));
-    }
-    for (row, run) in summary.rows.iter().zip(runs) {
-        out += &details(run, &row.name);
     }
     out
 }
@@ -58,37 +83,37 @@ fn problem(run: &RunReport, case: &CaseReport) -> Option<Outcome> {
     }
 }
 
-fn details(run: &RunReport, name: &str) -> String {
-    let mut out = String::new();
+/// The paragraphs about one run.
+fn details(run: &RunReport, name: &str) -> Vec<String> {
+    let name = escape_cell(name);
+    let mut out = vec![];
     for case in &run.cases {
         let Some(outcome) = problem(run, case) else { continue };
         let point = format!("{}: {}", escape_cell(&case.name), escape_cell(&case.summary));
-        out += &format!("\n{} **{}**, {point}\n", mark(outcome), escape_cell(name));
+        out.push(format!("\n{} **{name}**, {point}\n", mark(outcome)));
         let blame = case.blame.iter().flat_map(|blame| blame.sentences());
         let lines: Vec<_> = blame.chain(case.evidence.iter().cloned()).collect();
         if !lines.is_empty() {
-            out += &code_block("text", &lines.join("\n"));
+            out.push(code_block("text", &lines.join("\n")));
         }
     }
     let timeline = text::timeline(run);
     if !out.is_empty() && !timeline.is_empty() {
         let timeline = code_block("text", &timeline);
-        out += &format!("\n<details><summary>Timeline</summary>\n{timeline}\n</details>\n");
+        out.push(format!("\n<details><summary>Timeline</summary>\n{timeline}\n</details>\n"));
     }
     for text in crate::sentences::describe_dead_nodes(run).iter().chain(&run.not_back) {
-        out += &format!("\n:warning: **{}**, not back: {}\n", escape_cell(name), escape_cell(text));
+        out.push(format!("\n:warning: **{name}**, not back: {}\n", escape_cell(text)));
     }
     for entry in &run.not_tested {
-        let name = escape_cell(name);
         let text = escape_cell(&entry.describe());
-        out += &format!("\n:information_source: **{name}**, not tested: {text}\n");
+        out.push(format!("\n:information_source: **{name}**, not tested: {text}\n"));
     }
     for note in run.repairs.iter().chain(&run.notes) {
-        out +=
-            &format!("\n:information_source: **{}**, {}\n", escape_cell(name), escape_cell(note));
+        out.push(format!("\n:information_source: **{name}**, {}\n", escape_cell(note)));
     }
     for reason in &run.undelivered {
-        out += &format!("\n:warning: not notified: {}\n", escape_cell(reason));
+        out.push(format!("\n:warning: not notified: {}\n", escape_cell(reason)));
     }
     out
 }
@@ -158,6 +183,19 @@ mod tests {
 
         </details>
         "#);
+    }
+
+    #[test]
+    fn many_failed_cases_fit_the_limit_of_github() {
+        let mut run = fixtures::failed();
+        run.cases[4].evidence = vec!["x".repeat(700)];
+        run.cases = vec![run.cases[4].clone(); 1700];
+        let runs = [run, fixtures::passed()];
+        let out = render(&runs);
+        assert!(out.len() <= GITHUB_LIMIT && out.ends_with(OMISSION));
+        assert!(out.contains("2 drills: 1 passed, 1 failed"));
+        assert_eq!(out.matches("```").count() % 2, 0);
+        assert_eq!(render_within(&runs, 10), "");
     }
 
     #[test]

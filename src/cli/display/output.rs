@@ -167,7 +167,10 @@ pub fn github_summary(runs: &[RunReport]) -> Result<(), CliError> {
         return Ok(());
     }
     let path = PathBuf::from(path);
-    let page = report::markdown::render(runs);
+    // Earlier commands of the step share the limit.
+    let used = fs::metadata(&path).map_or(0, |file| file.len() as usize);
+    let room = report::markdown::GITHUB_LIMIT.saturating_sub(used);
+    let page = report::markdown::render_within(runs, room);
     let open = fs::File::options().append(true).create(true).open(&path);
     open.and_then(|mut file| std::io::Write::write_all(&mut file, page.as_bytes()))
         .map_err(|source| CliError::write(&path, source))
