@@ -148,8 +148,8 @@ laws!(gateways: services::gateways::Setup, seeds 30);
 laws!(monitoring: services::monitoring::Setup, seeds 100, rare [1_125]);
 laws!(outages: services::outages::Setup, seeds 165);
 laws!(releases: services::releases::Setup, seeds 60);
-laws!(runbooks: services::runbooks::Setup, seeds 200);
-laws!(regions: services::regions::Setup, seeds 60);
+laws!(runbooks: services::runbooks::Setup, seeds 200, rare [52, 90, 132]);
+laws!(regions: services::regions::Setup, seeds 60, rare [49]);
 #[cfg(feature = "http")]
 laws!(shops: services::shops::Setup, seeds 100);
 laws!(workers: services::workers::Setup, seeds 100);

@@ -1,6 +1,6 @@
 //! Judges missing writes for which the final reads have waited only briefly.
 
-use super::{protection, text};
+use super::{entries, protection, text};
 use crate::{Code, Measurement};
 use firedrill_record::history::Record;
 
@@ -11,7 +11,9 @@ pub(crate) fn qualify(record: &Record, allowed: u64, mut measured: Measurement) 
         return measured;
     }
     let (missing, _) = protection::lost_writes(record, None);
-    let certain = missing.iter().filter(|write| write.vanished[0] > write.acknowledged_at).count();
+    let shown = missing.iter().filter(|write| write.vanished[0] > write.acknowledged_at);
+    // That read may have been at another entry, which has yet to pass the write on.
+    let certain = if entries::differ(record) { 0 } else { shown.count() };
     if certain as u64 > allowed {
         return measured;
     }

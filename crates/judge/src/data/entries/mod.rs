@@ -89,6 +89,13 @@ pub fn measure_losses(
     worst
 }
 
+/// Whether the data of any entry differs from the final reads.
+pub(super) fn differ(record: &Record) -> bool {
+    let finals = answers(record, |o| o.stage == Stage::Final);
+    let mut entries = record.geography.entries.iter();
+    entries.any(|entry| !has_same_data(&answers(record, |o| is_at(entry, o)), &finals))
+}
+
 /// Whether the reads at an entry agree with the final reads, for each key that both have.
 fn has_same_data(reads: &Answers, finals: &Answers) -> bool {
     reads.iter().all(|(key, read)| {

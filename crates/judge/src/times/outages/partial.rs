@@ -62,7 +62,11 @@ impl PartialOutage {
         }
 
         let share = lowest_share(earlier, last)?;
-        let is_significant = share > 2.0 * rule.error_share(load.steady_ratio);
+        // Failures in a row have one cause. So a few short outages, far apart, are no partial outage.
+        let ends: Vec<_> = bursts.iter().filter_map(|burst| burst.last().copied()).collect();
+        let burst_share = lowest_share(&ends[..ends.len() - 1], last)?;
+        let allowed = rule.error_share(load.steady_ratio);
+        let is_significant = share > 2.0 * allowed && burst_share > allowed;
         let chance_of_successes = (1.0 - share).powf(final_successes as f64);
         if is_significant && chance_of_successes > CHANCE_MAX {
             Some(PartialOutage { share, last_failure: points[last].at() })
