@@ -7,7 +7,7 @@
 # until the new one has the right checksum and runs. No message contains the credentials of ADDRESS.
 set -eu
 
-usage="usage: sh install.sh VERSION ADDRESS [FOLDER], such as: sh install.sh 0.1.5 https://example.com/releases"
+usage="usage: sh install.sh VERSION ADDRESS [FOLDER], such as: sh install.sh 0.2.0 https://example.com/releases"
 
 fail() {
 	printf 'install.sh: %s\n' "$*" >&2

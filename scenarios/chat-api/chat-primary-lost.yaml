@@ -42,7 +42,7 @@ targets:
       namespace: default
       groups: {api: {deployment: api}, db: {statefulset: pg}, etcd: {deployment: etcd}}
       service: lb
-      agent_image: firedrill/agent:0.1.5
+      agent_image: firedrill/agent:0.2.0
   - local:
       groups:
         lb:

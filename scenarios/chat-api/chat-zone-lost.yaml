@@ -16,7 +16,7 @@ target:
       api: {deployment: api}
       db: {namespace: chat-data, selector: cluster-name=chat}
     service: chat-ingress/proxy
-    agent_image: firedrill/agent:0.1.5
+    agent_image: firedrill/agent:0.2.0
 groups:
   db: {leader: {label: "role in (master, primary)"}}
 workload:

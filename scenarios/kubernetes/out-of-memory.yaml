@@ -17,7 +17,7 @@ target:
     namespace: default
     statefulset: redis
     ports: {client: 6379}
-    agent_image: firedrill/agent:0.1.5
+    agent_image: firedrill/agent:0.2.0
 
 workload: {client: redis, model: set, rate: 50/s, keys: 5}
 

@@ -14,7 +14,7 @@ target:
     namespace: default
     statefulset: etcd
     ports: {client: 2379, peer: 2380}
-    agent_image: firedrill/agent:0.1.5
+    agent_image: firedrill/agent:0.2.0
 
 workload:
   client: etcd

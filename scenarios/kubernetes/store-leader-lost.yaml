@@ -16,7 +16,7 @@ target:
     namespace: default
     statefulset: store
     ports: {client: 7000, peer: 7001}
-    agent_image: firedrill/agent:0.1.5
+    agent_image: firedrill/agent:0.2.0
 
 workload:
   client: store

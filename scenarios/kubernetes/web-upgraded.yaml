@@ -17,7 +17,7 @@ target:
     namespace: default
     deployment: web
     ports: {http: 8080}
-    agent_image: firedrill/agent:0.1.5
+    agent_image: firedrill/agent:0.2.0
 
 workload:
   client: {http: {url: "http://web.default.svc/"}}

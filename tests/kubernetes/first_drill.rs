@@ -37,7 +37,7 @@ mod long {
         let page = "docs/first-drill.md";
         let adapt = |text: &str| {
             let text = text.replace(" chat", &format!(" {}", members.namespace));
-            text.replace("registry.example.com/firedrill/agent:0.1.5", &members.cluster.image)
+            text.replace("registry.example.com/firedrill/agent:0.2.0", &members.cluster.image)
         };
         // The test has no terminal on which it could confirm the drill.
         let mut confirmed = members.as_admin("");

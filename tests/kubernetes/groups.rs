@@ -12,7 +12,7 @@ use serde_json::json;
 fn manifest(cluster: &Cluster, name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/kubernetes/manifests");
     let text = fs::read_to_string(folder.join(name)).unwrap();
-    let text = text.replace("firedrill/agent:0.1.5", &cluster.image);
+    let text = text.replace("firedrill/agent:0.2.0", &cluster.image);
     text.replace("terminationGracePeriodSeconds: 5", "terminationGracePeriodSeconds: 1")
 }
 

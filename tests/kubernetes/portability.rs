@@ -54,7 +54,7 @@ fn everywhere(scenario: &str, expected: &str) -> Option<Vec<(&'static str, Home)
             concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/etcd/compose-three.yaml"),
         )
         .replace("namespace: default", &format!("namespace: {}", members.namespace))
-        .replace("firedrill/agent:0.1.5", &cluster.image)
+        .replace("firedrill/agent:0.2.0", &cluster.image)
         // The scheduler decides in which zone a member runs, so set the same zones for all three targets.
         .replace("statefulset: etcd", &format!("statefulset: etcd\n      zones: {ZONES}"));
     let drill = |target: &'static str| {

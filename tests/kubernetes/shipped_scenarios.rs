@@ -24,7 +24,7 @@ const LIMITS: [[&str; 2]; 5] = [
 
 /// Starts the system of a shipped manifest, and writes its shipped scenario.
 fn deploy(cluster: &'static Cluster, manifest: &str, workload: &str, scenario: &str) -> Members {
-    let here = |text: String| text.replace("firedrill/agent:0.1.5", &cluster.image);
+    let here = |text: String| text.replace("firedrill/agent:0.2.0", &cluster.image);
     let members = cluster.system(&here(shipped(manifest)), workload);
     let namespace = &members.namespace;
     let mut text =

@@ -11,7 +11,7 @@ pub enum ReferenceError {
     /// The tag is missing.
     #[error(
         "`{0}` has no tag: expected a name and a tag, such as \
-         registry.example.com/firedrill/agent:0.1.5"
+         registry.example.com/firedrill/agent:0.2.0"
     )]
     NoTag(String),
     /// The repository is invalid.

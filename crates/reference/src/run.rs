@@ -64,7 +64,7 @@ fn deploy(drill: &Drill) -> Result<Members, String> {
     drill.images.iter().for_each(|name| cluster.load_from_docker(&format!("firedrill/{name}")));
     let read = |path: &str| {
         let text = fs::read_to_string(repository().join(path)).unwrap();
-        text.replace("firedrill/agent:0.1.5", &cluster.image)
+        text.replace("firedrill/agent:0.2.0", &cluster.image)
     };
     let manifests = drill.manifests.iter().map(|path| match path.split_once('=') {
         Some((name, folder)) => cluster.kubectl(&format!(

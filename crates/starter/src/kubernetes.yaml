@@ -19,7 +19,7 @@ target:
     deployment: web             # or `statefulset`, `daemonset`, `selector`, `pods`
     ports: {client: 8080}       # the port of the pods to which the clients connect
     # Most faults need an agent. `firedrill image` builds its image.
-    # agent_image: registry.example.com/firedrill/agent:0.1.5
+    # agent_image: registry.example.com/firedrill/agent:0.2.0
 
 # The load that clients generate during the drill: HTTP requests. See `firedrill list clients`.
 # If your users are the load, leave it out, and judge the system by `probes`.

@@ -37,4 +37,4 @@ environments:
         namespace: default
         groups: {api: {deployment: api}, db: {statefulset: pg}, etcd: {deployment: etcd}}
         service: lb
-        agent_image: firedrill/agent:0.1.5
+        agent_image: firedrill/agent:0.2.0

@@ -39,7 +39,7 @@ spec:
             matchLabels: {app: store}
       containers:
         - name: store
-          image: firedrill/agent:0.1.5
+          image: firedrill/agent:0.2.0
           imagePullPolicy: IfNotPresent
           env:
             - name: POD

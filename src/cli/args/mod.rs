@@ -160,7 +160,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
 pub struct ImageArgs {
-    /// Name the image, such as registry.example.com/firedrill/agent:0.1.5
+    /// Name the image, such as registry.example.com/firedrill/agent:0.2.0
     #[arg(long, value_name = "REF")]
     pub tag: Reference,
     /// Write the image to FILE, for `docker load` or `ctr image import`

@@ -103,7 +103,7 @@ mod long {
             let names = ["chat-ingress", "chat-app", "chat-data"].into_iter().zip(&all);
             let text =
                 names.fold(text, |text, (name, members)| text.replace(name, &members.namespace));
-            text.replace("firedrill/agent:0.1.5", &cluster.image)
+            text.replace("firedrill/agent:0.2.0", &cluster.image)
         };
         all[1].apply(&edit(read("namespaces.yaml")));
         let service = "    service:";

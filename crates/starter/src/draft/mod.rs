@@ -501,7 +501,7 @@ impl Draft {
         let Some(image) = image else {
             self.text += "    # Crashes, hangs and faults of the network need an agent. `firedrill \
                           image` builds its image.\n    \
-                          # agent_image: registry.example.com/firedrill/agent:0.1.5\n";
+                          # agent_image: registry.example.com/firedrill/agent:0.2.0\n";
             if form == Form::Suite {
                 self.advice.push(format!(
                     "{AGENT_DRILLS} need an agent: push its image with `firedrill image --tag \
