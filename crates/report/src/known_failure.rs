@@ -68,7 +68,13 @@ impl RunReport {
 
     /// Whether this case is one of those that make the run a known failure.
     pub(crate) fn is_known_case(&self, case: &CaseReport) -> bool {
-        case.status == Status::Fail && self.is_known_failure()
+        case.status > Status::Pass && self.is_known_failure()
+    }
+
+    /// Whether a case lacks its final reads, because the service has not returned as the mark expects.
+    fn follows_from_mark(&self, mark: &KnownFailureReport, case: &CaseReport) -> bool {
+        let stays_down = |other: &CaseReport| other.code == Code::NotRecovered && mark.names(other);
+        case.code == Code::NotReadAtEnd && self.cases.iter().any(stays_down)
     }
 
     /// The verdict for a pipeline. A known failure is a pass, and a skipped drill is inconclusive unless the user has
@@ -94,8 +100,10 @@ impl RunReport {
         let mark = self.known_failure.as_ref()?;
         let is_marked_failure = |case: &CaseReport| case.status == Status::Fail && mark.names(case);
         let has_marked_failure = self.cases.iter().any(is_marked_failure);
+        let is_expected =
+            |case: &CaseReport| is_marked_failure(case) || self.follows_from_mark(mark, case);
         let has_other_problem = !self.left_behind.is_empty()
-            || self.cases.iter().any(|case| case.status > Status::Pass && !is_marked_failure(case));
+            || self.cases.iter().any(|case| case.status > Status::Pass && !is_expected(case));
         // A check that was not applied has not shown that the defect is gone.
         let has_marked_pass = self.cases.iter().any(|case| {
             let is_applied = case.code != Code::NotApplicable;
@@ -189,6 +197,18 @@ mod tests {
         undecided.cases[4].status = Status::Inconclusive;
         undecided.verdict = Status::Inconclusive;
         assert_eq!(state(&undecided), DoesNotApply);
+    }
+
+    #[test]
+    fn service_that_stays_down_explains_unread_data() {
+        let unread = CaseReport::new("lost-writes", Status::Inconclusive, "");
+        let mut run =
+            fixtures::known_failure().with_case(CaseReport { code: Code::NotReadAtEnd, ..unread });
+        run.cases[4].code = Code::RecoveryTooSlow;
+        assert_eq!(run.known_failure_state(), Some(DoesNotApply));
+        run.cases[4].code = Code::NotRecovered;
+        assert_eq!(run.known_failure_state(), Some(Applies));
+        assert!(run.is_known_case(run.cases.last().unwrap()));
     }
 
     #[test]
