@@ -69,17 +69,25 @@ pub(super) fn loss(record: &Record) -> Loss<'_> {
     loss
 }
 
-/// Returns the first fault after which no read found an earlier write. That fault may have lost all values.
+/// Returns the first fault after which no read found an earlier write. That fault may have lost all values. The faults
+/// of one `every` need such a read as a whole.
 pub(super) fn first_unread_fault(record: &Record) -> Option<&FaultSpan> {
     let registers = group_by_key(record);
     let found: Vec<_> = registers.values().flat_map(Register::found).collect();
-    record.faults.iter().find(|fault| {
-        fault.injected.as_ref().is_some_and(|change| {
-            !found.iter().any(|(write, read)| {
-                latest_effect(write) < change.effective && read.invoked >= change.effective
-            })
+    let is_read = |fault: &FaultSpan| {
+        let Some(change) = &fault.injected else { return false };
+        found.iter().any(|(write, read)| {
+            latest_effect(write) < change.effective && read.invoked >= change.effective
         })
-    })
+    };
+    let is_series_read = |fault: &FaultSpan| {
+        let Some(ids) = record.series.iter().find(|ids| ids.contains(&fault.id)) else {
+            return false;
+        };
+        record.faults.iter().filter(|other| ids.contains(&other.id)).any(is_read)
+    };
+    let mut injected = record.faults.iter().filter(|fault| fault.injected.is_some());
+    injected.find(|fault| !is_read(fault) && !is_series_read(fault))
 }
 
 fn group_by_key(record: &Record) -> BTreeMap<Key, Register<'_>> {

@@ -139,9 +139,18 @@ mod tests {
             add(&mut record, 0, read.clone(), ms(at), ms(at + 1.0), value(Some(1)));
             add(&mut record, 0, Call::Write { key: 0, value: 2 }, ms(30.0), ms(31.0), done());
             put(&mut record, 1, Stage::Final, read, ms(40.0), Some(ms(41.0)), value(Some(2)));
-            lost_writes(record)
+            record
         };
-        assert_eq!([5.0, 25.0].map(read_at), [Code::OverwrittenUnread, Code::Ok]);
+        assert_eq!([5.0, 25.0].map(read_at).map(lost_writes), [Code::OverwrittenUnread, Code::Ok]);
+
+        // The faults of one `every` need such a read as a whole.
+        let with_second_fault = |series| {
+            let mut record = read_at(25.0);
+            record.faults.push(kill(2, ms(27.0), ms(28.0)));
+            lost_writes(Record { series, ..record })
+        };
+        let series = [vec![vec![1], vec![2]], vec![vec![1, 2]]];
+        assert_eq!(series.map(with_second_fault), [Code::OverwrittenUnread, Code::Ok]);
     }
 
     #[test]

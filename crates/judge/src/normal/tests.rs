@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::*;
 use crate::drill::doubts::decide;
 use crate::{Analysis, Finding, RunCheck, Spec};
+use firedrill_record::history::DelaySource;
 use firedrill_record::history::Record;
 use firedrill_record::history::failing_node::FailingNode;
 use firedrill_record::history::run::NodeChange;
@@ -196,6 +197,22 @@ fn dead_node_fails_without_a_link() {
     );
     quiet.nodes.push(event(12, NodeEventKind::Started));
     assert_eq!(judge(&quiet, 20).code, Code::Ok);
+}
+
+#[test]
+fn short_starvation_does_not_explain_a_node_that_is_dead_until_the_next_fault() {
+    let code_after_losing = |seconds| {
+        let mut quiet = run(&[]);
+        let kind = NodeEventKind::Died("exit code 1".into());
+        quiet.nodes.push(NodeEvent { at: at(7), node: "worker".into(), kind });
+        add_kill(&mut quiet, "spare", 31..35);
+        let length = Duration::from_secs(seconds);
+        quiet.add_fact(DelaySource::OtherPrograms.fact(at(12), at(22), length));
+        let check = RunCheck::from(Spec::BackToNormal(BackToNormalCheck::new(Span::secs(20))));
+        let cases = crate::judge(&quiet, &[check], crate::Budget::default()).cases;
+        cases.into_iter().find(|case| case.name == "back-to-normal").unwrap().finding.code
+    };
+    assert_eq!([2, 8].map(code_after_losing), [Code::NotBackToNormal, Code::RunnerBusy]);
 }
 
 #[test]

@@ -87,11 +87,20 @@ fn explain_time(
     }
     *within = Span(limit + lost);
     let is_explained = match regions::decide(&relaxed, drill).verdict {
-        Verdict::Pass => true,
-        Verdict::Inconclusive => lost >= limit.mul_f64(LOST_SHARE_MIN),
+        Verdict::Pass if !stays_missing(check, drill) => true,
+        Verdict::Pass | Verdict::Inconclusive => lost >= limit.mul_f64(LOST_SHARE_MIN),
         Verdict::Fail => false,
     };
     is_explained.then_some(lost)
+}
+
+/// Whether a part of the system was still missing when the drill went on. A longer limit then passes only because the
+/// next fault comes before it.
+fn stays_missing(check: &RunCheck, drill: Drill) -> bool {
+    let mut lenient = check.clone();
+    let Spec::BackToNormal(spec) = &mut lenient.spec else { return false };
+    spec.is_lenient = true;
+    regions::decide(&lenient, drill).verdict == Verdict::Fail
 }
 
 /// Returns the time that was lost during the load, if the check passes without its effect on the operations.
