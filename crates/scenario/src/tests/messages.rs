@@ -57,7 +57,9 @@ fn messages_name_only_fields_that_exist() {
     names(&super::schema(), &mut known);
     // Names of programs, and fields of Compose, of a kubeconfig file and of ELF.
     known.extend(["docker-compose", "proxy-url", "ssh", "volumes_from"].map(String::from));
-    known.extend(["driver", "driver_opts", "network_mode", "e_machine"].map(String::from));
+    known.extend(
+        ["driver", "driver_opts", "network_mode", "provider", "e_machine"].map(String::from),
+    );
     known.insert("ca_bundle_path".into()); // a setting of Stripe's library
     known.insert("windows".into()); // a field of the configuration file
     // Keys of `operations`, and fields of an API's description.
