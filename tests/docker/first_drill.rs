@@ -5,36 +5,44 @@ use firedrill_testkit::containers::engine;
 use firedrill_testkit::manual::{self, Block};
 use firedrill_testkit::{Home, repository};
 
-#[test]
-fn page_gives_the_verdicts_that_it_shows() {
-    if !engine() {
-        return;
-    }
+/// Follows the first steps of the page, and then these. Returns the exit codes of their drills.
+fn follow(headings: &[&str]) -> Vec<i32> {
     let home = Home::new();
-    let mut verdicts = vec![];
     let run = |line: &str, shown: &str| manual::run(&home, &home.command(""), line, shown);
     // The containers' user reads the folder.
-    run(&format!("cp -r '{}'/scenarios/chat-api/. . && chmod a+rx .", repository().display()), "");
-    for block in manual::blocks("docs/first-drill.md", "Drill a Compose project") {
+    let source = repository().join("scenarios/chat-api/.");
+    run(&format!("cp -r '{}' . && chmod a+rx . && rm -r drills", source.display()), "");
+    let headings = ["Write a suite", "Describe a write and a read"].iter().chain(headings);
+    let mut codes = vec![];
+    for block in headings.flat_map(|heading| manual::blocks("docs/first-drill.md", heading)) {
         match block {
             Block::Command { line, output } => {
                 let result = run(&line, &output);
-                assert!(
-                    !result.out.contains("unused-node"),
-                    "a standby needs no load: {}",
-                    result.out
-                );
                 if line.contains("firedrill run") {
-                    verdicts.extend(result.code);
+                    codes.extend(result.code);
                 }
             }
-            Block::Yaml(shown) if shown.starts_with("target:") => {
-                let written = home.read("scenario.yaml");
-                shown.lines().for_each(|line| assert!(written.contains(line), "{line}\n{written}"));
-            }
-            Block::Yaml(yaml) => manual::edit_scenario(&home, &yaml),
+            Block::Yaml(yaml) => manual::edit(&home, &yaml),
         }
     }
-    assert_eq!(verdicts, [0, 1]);
     home.assert_nothing_left();
+    codes
+}
+
+#[test]
+fn own_drill_finds_the_loss_that_the_page_shows() {
+    if engine() {
+        assert_eq!(follow(&["Ask your own question"]), [1]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn gate_fails_and_then_passes() {
+        if engine() {
+            assert_eq!(follow(&["Run the gate", "Make it green"]), [1, 0]);
+        }
+    }
 }

@@ -34,7 +34,10 @@ mod long {
     fn first_drill_of_a_deployment_gives_the_verdict_on_its_page() {
         let Some(members) = deploy() else { return };
         let home = &members.home;
-        let page = "docs/first-drill.md";
+        members.cluster.kubectl(&format!(
+            "label --overwrite namespace {} pod-security.kubernetes.io/enforce=privileged",
+            members.namespace
+        ));
         let adapt = |text: &str| {
             let text = text.replace(" chat", &format!(" {}", members.namespace));
             text.replace("registry.example.com/firedrill/agent:0.2.0", &members.cluster.image)
@@ -42,22 +45,19 @@ mod long {
         // The test has no terminal on which it could confirm the drill.
         let mut confirmed = members.as_admin("");
         confirmed.env("CI", "true");
-        for block in manual::blocks(page, "Drill a Deployment") {
+        for block in manual::blocks("docs/kubernetes.md", "Drill a Deployment") {
             match block {
-                // The lab has no registry. Its nodes have the agent's image.
-                Block::Command { line, .. } if line.ends_with("--push") => {}
-                Block::Command { line, output } => match adapt(&line).strip_prefix("kubectl ") {
-                    Some(arguments) => drop(members.cluster.kubectl(arguments)),
-                    None => drop(manual::run(home, &confirmed, &adapt(&line), &output)),
-                },
-                Block::Yaml(target) if target.starts_with("target:") => {
-                    for block in manual::blocks(page, "Drill a Compose project") {
-                        let Block::Yaml(yaml) = block else { continue };
-                        manual::edit_scenario(home, &yaml);
-                    }
-                    manual::edit_scenario(home, &adapt(&target));
+                Block::Command { line, output } => {
+                    manual::run(home, &confirmed, &adapt(&line), &output);
                 }
-                Block::Yaml(yaml) => manual::edit_scenario(home, &yaml),
+                Block::Yaml(target) => {
+                    manual::edit(home, &adapt(&target));
+                    for block in manual::blocks("docs/first-drill.md", "Describe a write") {
+                        if let Block::Yaml(workload) = block {
+                            manual::edit(home, &workload);
+                        }
+                    }
+                }
             }
         }
         assert!(home.runs().iter().any(|run| run.join("report.json").exists()));

@@ -30,7 +30,7 @@ pub fn blocks(page: &str, heading: &str) -> Vec<Block> {
             all.extend(
                 lines.map(|line| Block::Command { line: line.into(), output: String::new() }),
             );
-        } else if let Some(yaml) = text.strip_prefix("yaml\n") {
+        } else if let Some(("yaml" | "yaml other", yaml)) = text.split_once('\n') {
             all.push(Block::Yaml(yaml.into()));
         } else if let Some(Block::Command { output, .. }) = all.last_mut() {
             *output = text.into();
@@ -63,15 +63,13 @@ pub fn run(home: &Home, like: &Command, line: &str, shown: &str) -> RunOutput {
     output
 }
 
-/// Puts the top-level fields of `yaml` into `scenario.yaml`, in place of those with the same names. `workload` replaces
-/// all from there to the end.
-pub fn edit_scenario(home: &Home, yaml: &str) {
+/// Puts the top-level fields of `yaml` into the file that its first line names, in place of those with the same names.
+pub fn edit(home: &Home, yaml: &str) {
+    let (comment, yaml) = yaml.split_once('\n').unwrap();
+    let file = comment.strip_prefix("# ").unwrap();
     let mut kept = String::new();
     let mut is_replaced = false;
-    for line in home.read("scenario.yaml").lines() {
-        if line == "workload:" && yaml.starts_with(line) {
-            break;
-        }
+    for line in std::fs::read_to_string(home.path(file)).unwrap_or_default().lines() {
         if line.starts_with(char::is_alphabetic)
             && let Some((name, _)) = line.split_once(':')
         {
@@ -81,6 +79,5 @@ pub fn edit_scenario(home: &Home, yaml: &str) {
             kept.extend([line, "\n"]);
         }
     }
-    let is_start = yaml.starts_with("target:");
-    home.write("scenario.yaml", &if is_start { format!("{yaml}{kept}") } else { kept + yaml });
+    home.write(file, &(kept + yaml));
 }

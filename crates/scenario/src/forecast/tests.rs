@@ -95,7 +95,7 @@ fn recovery_needs_time_for_its_window() {
 #[test]
 fn first_drill_of_the_documentation_has_no_warning() {
     let page = include_str!("../../../../docs/first-drill.md").replace("\r\n", "\n");
-    let (_, rest) = page.split_once("```yaml\nfaults:").unwrap();
+    let (_, rest) = page.split_once("extends: base.yaml\nfaults:").unwrap();
     let drill = rest.split_once("```").unwrap().0.replace("pg/", "");
     let head = "name: s\ntarget: {local: {}}\nworkload: {client: store, model: set, rate: 20/s}";
     assert_eq!(messages_of(&format!("{head}\nfaults:{drill}")), [""; 0]);
