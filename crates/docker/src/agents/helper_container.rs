@@ -86,8 +86,8 @@ pub(crate) async fn run_created(api: &Api, id: &str, limit: Duration) -> Result<
     result
 }
 
-/// Removes a container with its own anonymous volumes. The engine would also remove those that it has from another
-/// container, if that one has them from a third, as a replaced node does.
+/// Removes a container and its anonymous volumes, except those from `VolumesFrom`. The engine's own removal of volumes
+/// would delete the data of a replaced node, because it does not count that node as a user of its inherited volumes.
 async fn remove(api: &Api, id: &str) -> Result<(), Error> {
     let Some(container) = inspect(api, id).await? else { return Ok(()) };
     let mut volumes = anonymous_volumes(&container);

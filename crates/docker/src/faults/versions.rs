@@ -150,7 +150,7 @@ impl RunningTarget {
         Ok(())
     }
 
-    /// Leaves of a hook's output what a report may quote.
+    /// Shortens the output in a hook's error to its last lines, and redacts them.
     fn quote_hook(&self, error: Error, original: &Original) -> Error {
         let Error::HelperExited { code, output } = error else { return error };
         let lines: Vec<_> = output.lines().collect();
@@ -159,7 +159,7 @@ impl RunningTarget {
         Error::HelperExited { code, output: self.quote_log(log, &original.container) }
     }
 
-    /// Leaves of a container's log what a report may quote.
+    /// Redacts a container's log for a report, or replaces it with a notice if logs may not be quoted.
     fn quote_log(&self, log: String, container: &Value) -> String {
         if self.context.options.quotes_logs {
             without_secrets(log, environment_variables(container))
