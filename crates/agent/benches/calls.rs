@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
 
-const TOXIPROXY: &str = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.11.0";
+const TOXIPROXY: &str = "github.com/Shopify/toxiproxy/v2/cmd/server@v2.13.0";
 const REQUEST: &[u8] = b"POST /v1/send HTTP/1.1\r\nHost: push\r\nContent-Length: \
     27\r\n\r\n{\"text\": \"fd12345678v3-4z\"}";
 const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
