@@ -99,7 +99,7 @@ fn drill(folder: &Path) -> Result<()> {
     let (cases, seconds, memory) = measure(folder, "run s.yaml")?;
     println!("{} subscribers: {seconds:.1} s of processor time, {memory:.0} MB", KEYS * EACH);
     for case in cases.iter().filter(|case| case["kind"] == "check" || case["status"] != "pass") {
-        println!("  {} {}: {}", case["status"], case["name"], case["figures"]);
+        println!("  {} {}: {}", case["status"], case["name"], case["summary"]);
     }
     Ok(())
 }

@@ -1,13 +1,12 @@
-//! Measures a gate: the suite that `new` writes for the chat application, with four jobs.
+//! Measures a gate: the drills for pull requests that `new` writes for the chat application, with four jobs.
 //!
-//! `cargo bench --bench suite` prints the time and the failed drills of each round, and the median. With
-//! `FIREDRILL_BASELINE=BINARY`, that release takes turns with this build, on the suite that it writes itself. `ROUNDS`
-//! sets the number of rounds. Needs Docker, Compose, and the images of `scenarios/images/build etcd patroni`.
+//! `cargo bench --bench suite` prints the time and the failed drills of each round, and the median. `ROUNDS` sets the
+//! number of rounds. Needs Docker, Compose, and the images of `scenarios/images/build etcd patroni`.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
@@ -31,7 +30,7 @@ workload:
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
-/// One run of the whole suite.
+/// One run of the gate.
 struct Round {
     seconds: f64,
     /// The drills that have not passed, each with its verdict and cause.
@@ -40,8 +39,9 @@ struct Round {
 }
 
 /// Returns the standard error of a command in a folder.
-fn firedrill(binary: &Path, folder: &Path, arguments: &[&OsStr]) -> Outcome<String> {
-    let output = Command::new(binary).args(arguments).current_dir(folder).output()?;
+fn firedrill(folder: &Path, arguments: &[&OsStr]) -> Outcome<String> {
+    let output =
+        Command::new(firedrill_testkit::binary()).args(arguments).current_dir(folder).output()?;
     Ok(String::from_utf8_lossy(&output.stderr).into())
 }
 
@@ -60,17 +60,17 @@ fn describe_workload(file: &Path) -> Outcome<()> {
     Ok(std::fs::write(file, text + WORKLOAD)?)
 }
 
-fn run_suite(binary: &Path) -> Outcome<Round> {
+fn run_gate() -> Outcome<Round> {
     let folder = tempfile::tempdir()?;
     let compose = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/chat-api/compose.yaml");
     let new = ["new".as_ref(), "drills/".as_ref(), "--from".as_ref(), compose.as_os_str()];
-    let mut log = firedrill(binary, folder.path(), &new)?;
+    let mut log = firedrill(folder.path(), &new)?;
     describe_workload(&folder.path().join("drills/base.yaml"))
         .map_err(|e| format!("{e}: {log}"))?;
 
     let started_at = Instant::now();
-    let run = ["run", "drills", "--jobs", "4", "--yes", "--json", "result.json"].map(OsStr::new);
-    log += &firedrill(binary, folder.path(), &run)?;
+    let run = ["run", "drills", "--label=tier=pr", "--jobs=4", "--yes", "--json=result.json"];
+    log += &firedrill(folder.path(), &run.map(OsStr::new))?;
     let seconds = started_at.elapsed().as_secs_f64();
 
     let result = std::fs::read(folder.path().join("result.json")).map_err(|_| log)?;
@@ -89,24 +89,15 @@ fn run_suite(binary: &Path) -> Outcome<Round> {
 
 fn main() -> Outcome<()> {
     let rounds = std::env::var("ROUNDS").map_or(Ok(ROUNDS), |text| text.parse())?;
-    let mut binaries = vec![("this build", PathBuf::from(env!("CARGO_BIN_EXE_firedrill")))];
-    if let Some(baseline) = std::env::var_os("FIREDRILL_BASELINE") {
-        binaries.push(("baseline", std::path::absolute(baseline)?));
-    }
-
-    let mut times = vec![vec![]; binaries.len()];
+    let mut times = vec![];
     for _ in 0..rounds {
-        for ((name, binary), times) in binaries.iter().zip(&mut times) {
-            let Round { seconds, problems, drills } = run_suite(binary)?;
-            println!("{name}: {drills} drills in {seconds:.0} s; no pass: {}", problems.join(", "));
-            times.push(seconds);
-        }
+        let Round { seconds, problems, drills } = run_gate()?;
+        println!("{drills} drills in {seconds:.0} s; no pass: {}", problems.join(", "));
+        times.push(seconds);
     }
-    for ((name, _), times) in binaries.iter().zip(&mut times) {
-        times.sort_by(f64::total_cmp);
-        if let Some(median) = times.get(times.len() / 2) {
-            println!("{name}: median {median:.0} s");
-        }
+    times.sort_by(f64::total_cmp);
+    if let Some(median) = times.get(times.len() / 2) {
+        println!("median {median:.0} s");
     }
     Ok(())
 }
