@@ -8,6 +8,7 @@ use crate::regression::{Baseline, RegressionCheck};
 use crate::{Budget, Code, RunCheck, Spec};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Record};
 use firedrill_testkit::records::{kill, ms};
+use firedrill_text::quantity::Span;
 
 fn seconds(record: &Record, limit: u64) -> f64 {
     (judge(record, limit).figures["recovery_ms"] / 100.0).round() / 10.0
@@ -32,6 +33,49 @@ fn outages_of_an_injection_and_of_its_heal_are_not_added() {
     let record = failing(|at| at < 6000 || (33_000..39_000).contains(&at));
     let finding = judge(&record, 10);
     assert_eq!((finding.code, finding.figures["recovery_after_heal_ms"]), (Code::Ok, 6000.0));
+}
+
+/// Lets the operations that have failed since this time of the load wait for their error until after the heal.
+fn with_late_errors(mut record: Record, since: f64) -> Record {
+    record.header.workload.timeout = Span::secs(10);
+    for operation in &mut record.operations {
+        if operation.invoked >= ms(since) && matches!(operation.outcome, Outcome::Fail(_)) {
+            operation.returned = Some(operation.invoked + Duration::from_secs(10));
+        }
+    }
+    record
+}
+
+#[test]
+fn operations_that_hung_before_the_heal_belong_to_the_injection() {
+    // After 4 s of errors and a pause, a third of the operations fail until 1 s after the heal.
+    for start in [5_200, 24_000] {
+        let fails = |at| at < 4000 || (start..31_000).contains(&at) && at % 150 == 0;
+        let early = failing(fails);
+        let late = with_late_errors(failing(fails), f64::from(5000 + start));
+        let finding = judge(&late, 10);
+        assert_eq!(finding.code, Code::NotRecovered, "{}", finding.summary);
+        assert_eq!(seconds(&late, 10), seconds(&early, 10));
+        assert_eq!(judge_run(&late, "recovery: {within: 10s, from: heal}").code, Code::Ok);
+    }
+}
+
+#[test]
+fn heal_that_breaks_slow_operations_owns_their_errors() {
+    // Each operation takes 4 s during the fault, and the heal ends those in flight with an error.
+    let mut record = pattern(|at| match at {
+        0..26_000 => Some(4000),
+        26_000..30_000 => None,
+        _ => Some(0),
+    });
+    for operation in &mut record.operations {
+        if matches!(operation.outcome, Outcome::Fail(_)) {
+            operation.returned = Some(ms(35_100.0));
+        }
+    }
+    let finding = judge(&record, 10);
+    assert!(finding.figures.contains_key("recovery_after_heal_ms"), "{}", finding.summary);
+    assert_eq!(finding.code, Code::Ok, "{}", finding.summary);
 }
 
 #[test]

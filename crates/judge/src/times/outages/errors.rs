@@ -3,8 +3,10 @@
 //! The search keeps a cumulative sum (CUSUM): each failure adds one, and each operation takes off the share that may
 //! fail. An outage lasts from its first failure to the peak of that sum, so background errors move neither of its ends.
 
+use std::cell::LazyCell;
 use std::time::Duration;
 
+use super::hangs;
 use super::outage::{Edge, Outage, Source, Symptom};
 use super::rule::{NOTICEABLE, Rule, STRAGGLERS_MAX};
 use crate::operations::NEVER;
@@ -36,6 +38,7 @@ impl Allowance {
 
 /// Returns the series of failures that exceed the allowance, in order.
 pub fn find(load: &Load, rule: &Rule, allowance: Allowance, source: Source) -> Vec<Outage> {
+    let slow_latency = LazyCell::new(|| hangs::slow_latency(load, rule));
     let mut outages = vec![];
     let mut position = 0;
     while let Some(offset) = load.points[position..].iter().position(|point| !point.is_ok()) {
@@ -48,6 +51,7 @@ pub fn find(load: &Load, rule: &Rule, allowance: Allowance, source: Source) -> V
         }
         let served_before = load.points[..first].iter().rfind(|point| point.is_ok());
         let last = failures[failures.len() - 1];
+        let first_counted = failures.get(STRAGGLERS_MAX).unwrap_or(&last);
         let first_certain = failures.iter().find(|point| !load.has_met_stall(point));
         outages.push(Outage {
             start: Edge {
@@ -56,13 +60,20 @@ pub fn find(load: &Load, rule: &Rule, allowance: Allowance, source: Source) -> V
                 latest: first_certain.unwrap_or(&last).at(),
             },
             end: end(load, rule, series, &load.points[position..]),
-            noticed_at: failures.get(STRAGGLERS_MAX).unwrap_or(&last).returned(),
+            noticed_at: noticed_at(load, first_counted, *slow_latency),
             last_sign: last.at(),
             symptom: symptom(series),
             source,
         });
     }
     outages
+}
+
+/// When a failure showed: at its error, or when it hung while a much later operation was served. A change during the
+/// rest of its wait is not its cause. A long wait alone does not show that, because all operations may be slow.
+fn noticed_at(load: &Load, failure: &Point, slow_latency: Duration) -> Time {
+    let later = load.between(failure.at() + slow_latency, failure.returned()).iter();
+    later.filter(|point| point.is_ok()).map(Point::returned).fold(failure.returned(), Time::min)
 }
 
 /// The number of operations from a failure to the last one of its series.
