@@ -170,6 +170,11 @@ fn with_usage(record: &Record, usage: Option<Usage>) -> Vec<&TestProgram> {
     record.tests.iter().filter(|one| one.expects_faults && usage_of(record, one) == usage).collect()
 }
 
+fn has_skipped_all(program: &TestProgram) -> bool {
+    let is_skipped = |case: &SuiteCase| case.result == SuiteResult::Skipped;
+    !program.cases.is_empty() && program.cases.iter().all(is_skipped)
+}
+
 /// The doubt about a drill whose programs have all succeeded, and have not used the system during a fault.
 pub(crate) fn missing_fault(record: &Record) -> Option<Finding> {
     let last_end = record.tests.iter().map(|program| program.to).max()?;
@@ -181,6 +186,8 @@ pub(crate) fn missing_fault(record: &Record) -> Option<Finding> {
     }
     let summary = if without_use > 0 {
         text::NO_USE.into()
+    } else if record.tests.iter().all(has_skipped_all) {
+        text::ALL_SKIPPED.into()
     } else if record.tests.iter().all(|one| one.fault_requests == Some(0)) {
         text::NO_REQUEST.into()
     } else {
@@ -260,6 +267,19 @@ pub(crate) mod tests {
         let (summary, entry) = with_spared(1);
         assert!(summary.ends_with("; without one: a") && entry.is_none(), "{summary}");
         assert!(with_spared(2).1.unwrap().starts_with("most cases of test "));
+    }
+
+    #[test]
+    fn skipped_suite_is_named_as_the_cause() {
+        let mut case = SuiteCase::default();
+        case.result = SuiteResult::Skipped;
+        let mut program = TestProgram::default();
+        program.outcome = TestOutcome::Exited(0);
+        program.expects_faults = true;
+        program.cases.push(case);
+        let mut run = record("requests");
+        run.tests.push(program);
+        assert_eq!(missing_fault(&run).unwrap().summary, text::ALL_SKIPPED);
     }
 
     #[test]

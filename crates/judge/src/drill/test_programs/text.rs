@@ -8,7 +8,9 @@ use firedrill_record::history::{FaultSpan, LoadClock, Record, Time};
 pub(super) const NO_USE: &str = "the nodes got no traffic from the tests during any fault; check \
                                  the address that they use, and give the fault `every`";
 pub(super) const NO_REQUEST: &str = "the tests have `faults: on-request`, and never asked for \
-                                     faults; for pytest, add `-p firedrill`";
+                                     faults; load the plugin for your test runner \
+                                     (docs/own-tests.md#spare-the-fixtures)";
+pub(super) const ALL_SKIPPED: &str = "the test runner has skipped all tests";
 pub(super) const CASE_SKIPPED: &str = "the suite has skipped it";
 
 /// The state of a program: `exit code 1 after 12.0 s`.
