@@ -69,8 +69,8 @@ pub fn find(load: &Load, rule: &Rule, allowance: Allowance, source: Source) -> V
     outages
 }
 
-/// When a failure showed: at its error, or when it hung while a much later operation was served. A change during the
-/// rest of its wait is not its cause. A long wait alone does not show that, because all operations may be slow.
+/// Returns when it was clear that a failed operation was in trouble: at its error, or earlier if a much later operation
+/// was answered first. A long wait alone is not enough, because all operations may be slow.
 fn noticed_at(load: &Load, failure: &Point, slow_latency: Duration) -> Time {
     let later = load.between(failure.at() + slow_latency, failure.returned()).iter();
     later.filter(|point| point.is_ok()).map(Point::returned).fold(failure.returned(), Time::min)
